@@ -48,7 +48,9 @@ impl WriteCoalescer {
     pub fn end(&mut self) -> Result<(), WriteFailed> {
         let mut all = Ok(());
         for partition in self.open.drain(..) {
-            all = all.and(partition.publish().map_err(|_| WriteFailed));
+            if partition.publish().is_err() {
+                all = Err(WriteFailed);
+            }
         }
         all
     }

@@ -32,12 +32,18 @@ pub use intercept::Interception;
 /// which returns the response; a value after the versions is passed to it as an extra argument.
 macro_rules! served {
     ($(
-        inline { $($inline_name:ident $inline_module:ident $inline_min:literal..=$inline_max:literal;)* }
+        inline {
+            $($inline_name:ident $inline_module:ident $inline_min:literal..=$inline_max:literal;)*
+        }
         async { $($name:ident $module:ident $min:literal..=$max:literal $(, $extra:expr)?;)* }
     )*) => {
         /// The version ranges that ApiVersions advertises, ordered by API key.
         pub const SERVED: &[ResponseApiKey] = &[$(
-            $(ResponseApiKey { api_key: Api::$inline_name as i16, min_version: $inline_min, max_version: $inline_max },)*
+            $(ResponseApiKey {
+                api_key: Api::$inline_name as i16,
+                min_version: $inline_min,
+                max_version: $inline_max,
+            },)*
             $(ResponseApiKey { api_key: Api::$name as i16, min_version: $min, max_version: $max },)*
         )*];
 
@@ -49,12 +55,16 @@ macro_rules! served {
             coalescer: &mut WriteCoalescer,
         ) -> Result<Reply, Close> {
             match responder.api {
-                $($(Api::$inline_name => $inline_module::begin(cx, responder, responder.decode(cx, body)?, out, coalescer),)*)*
+                $($(Api::$inline_name => {
+                    let request = responder.decode(cx, body)?;
+                    $inline_module::begin(cx, responder, request, out, coalescer)
+                })*)*
                 $($(Api::$name => {
                     let request = responder.decode(cx, body)?;
                     let cx = Arc::clone(cx);
                     Ok(Reply::Pending(Box::pin(async move {
-                        let response = $module::handle(&cx, responder.version, request $(, $extra)?).await;
+                        let version = responder.version;
+                        let response = $module::handle(&cx, version, request $(, $extra)?).await;
                         Ok(responder.encode(&cx, response.into()))
                     })))
                 })*)*
@@ -174,6 +184,7 @@ fn route(
     if *cx.client_id != *client_id {
         *cx = Arc::new(Context { client_id: client_id.into(), ..Context::clone(cx) });
     }
+
     let api =
         Api::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
     let responder = Responder::new(cx, api, &header, request_bytes);
@@ -186,6 +197,7 @@ fn route(
         };
         return Ok(internal::in_order(cx, api, coalescer.connection_number, reply));
     }
+
     match Interception::of(cx, responder, &body) {
         None => serve(cx, responder, body, out, coalescer),
         Some(interception) => interception.begin(out, coalescer),
@@ -204,34 +216,35 @@ fn serve(
     let served = versions_of(api).ok_or_else(|| {
         responder.reject(cx, ErrorCode::UnsupportedVersion, CloseReason::UnsupportedApi)
     })?;
-    match (is_supported(api, version), api) {
+    if is_supported(api, version) {
         // The metadata of an isolated node may be stale. Closing the connection makes the client
         // try another broker.
-        (true, Api::Metadata) if cx.node.quorum.is_cut_off() => Err(Close),
-        (true, _) if forward::is_forwarded(api) => Ok(Reply::Pending(Box::pin(forward::serve(
-            cx.clone(),
-            responder,
-            body.frame().clone(),
-        )))),
-        (true, _) => call_handler(cx, responder, body, out, coalescer),
-        (false, Api::ApiVersions) => {
-            let response = k18_api_versions::unknown_version(served);
-            out.put(api, 0, correlation_id, &response, &[]);
-            out.error_code = Some(response.error_code);
-            responder.record(cx, || Some(response.error_code));
-            Ok(Reply::Done)
+        if api == Api::Metadata && cx.node.quorum.is_cut_off() {
+            return Err(Close);
         }
-        (false, _) => {
-            // Like Kafka, Produce advertises versions below the lowest that it accepts.
-            let min = served.min_version.max(api.versions().0);
-            let reason = match version {
-                ..0 => CloseReason::Malformed(api),
-                _ if version < min => CloseReason::TooOld { api, version, min },
-                _ => CloseReason::TooNew { api, max: served.max_version },
-            };
-            Err(responder.reject(cx, ErrorCode::UnsupportedVersion, reason))
+        if forward::is_forwarded(api) {
+            let forwarding = forward::serve(cx.clone(), responder, body.frame().clone());
+            return Ok(Reply::Pending(Box::pin(forwarding)));
         }
+        return call_handler(cx, responder, body, out, coalescer);
     }
+
+    if api == Api::ApiVersions {
+        let response = k18_api_versions::unknown_version(served);
+        out.put(api, 0, correlation_id, &response, &[]);
+        out.error_code = Some(response.error_code);
+        responder.record(cx, || Some(response.error_code));
+        return Ok(Reply::Done);
+    }
+
+    // Like Kafka, Produce advertises versions below the lowest that it accepts.
+    let min = served.min_version.max(api.versions().0);
+    let reason = match version {
+        ..0 => CloseReason::Malformed(api),
+        _ if version < min => CloseReason::TooOld { api, version, min },
+        _ => CloseReason::TooNew { api, max: served.max_version },
+    };
+    Err(responder.reject(cx, ErrorCode::UnsupportedVersion, reason))
 }
 
 fn is_supported(api: Api, version: i16) -> bool {

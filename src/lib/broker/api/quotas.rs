@@ -46,8 +46,8 @@ impl Charge {
     /// Refunds all but the `partitions_count` partitions that were actually created or deleted.
     pub fn keep(&mut self, cx: &Context, partitions_count: usize) {
         if partitions_count < self.partitions_count {
-            let refunded_count =
-                std::mem::replace(&mut self.partitions_count, partitions_count) - partitions_count;
+            let refunded_count = self.partitions_count - partitions_count;
+            self.partitions_count = partitions_count;
             self.throttle_ms = cx.node.quotas.state().ledger.refund(
                 cx.node.clock.tick(),
                 quota_client(cx),
@@ -72,7 +72,8 @@ impl Quotas {
         if cx.inside {
             return 0;
         }
-        let (now, mut state) = (clock.tick(), self.state());
+        let now = clock.tick();
+        let mut state = self.state();
         let spent = match usage.api {
             Api::Produce => state.ledger.spend(
                 now,
@@ -95,11 +96,12 @@ impl Quotas {
 
     /// Returns the most that a client's quota allows in one fetch, if it has a quota.
     pub fn fetch_bytes_max(&self, cx: &Context) -> Option<usize> {
-        let limited = self.in_force() && !cx.inside;
+        if !self.in_force() || cx.inside {
+            return None;
+        }
+        let bytes_max = self.state().ledger.read_bytes_max(quota_client(cx))?;
         // The cast saturates.
-        limited
-            .then(|| self.state().ledger.read_bytes_max(quota_client(cx)))?
-            .map(|bytes| bytes as usize)
+        Some(bytes_max as usize)
     }
 
     /// Returns whether a client is over its fetch quota, counting all its connections.
@@ -123,18 +125,24 @@ impl Quotas {
         if !self.in_force() || cx.inside {
             return Mutations { allowed: items, ..mutations };
         }
-        let (now, mut state) = (cx.node.clock.tick(), self.state());
+
+        let now = cx.node.clock.tick();
+        let mut state = self.state();
         for item in items {
             // A request never creates more than this, and the charge is not refunded if the
             // controller does not respond.
             let count = partitions(&item).min(PARTITIONS_PER_REQUEST_MAX);
-            let (throttle_ms, paid_count, list) =
-                match state.ledger.mutate(now, quota_client(cx), count, strict) {
-                    Ok(throttle_ms) => (throttle_ms, count, &mut mutations.allowed),
-                    Err(throttle_ms) => (throttle_ms, 0, &mut mutations.refused),
-                };
-            list.push(item);
-            mutations.charge.partitions_count += paid_count;
+            let throttle_ms = match state.ledger.mutate(now, quota_client(cx), count, strict) {
+                Ok(throttle_ms) => {
+                    mutations.allowed.push(item);
+                    mutations.charge.partitions_count += count;
+                    throttle_ms
+                }
+                Err(throttle_ms) => {
+                    mutations.refused.push(item);
+                    throttle_ms
+                }
+            };
             mutations.charge.throttle_ms = mutations.charge.throttle_ms.max(throttle_ms);
         }
         mutations

@@ -94,7 +94,10 @@ pub struct Responder {
 impl Responder {
     /// Creates the responder for a request that has just arrived.
     pub fn new(cx: &Context, api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
-        let metrics = metrics_of(cx).inspect(|metrics| metrics.received(api, request_bytes));
+        let metrics = metrics_of(cx);
+        if let Some(metrics) = metrics {
+            metrics.received(api, request_bytes);
+        }
         let received_at = (metrics.is_some() || is_logged(cx)).then(Instant::now);
         Responder { received_at, ..Responder::unrecorded(api, header, request_bytes) }
     }
@@ -168,7 +171,8 @@ impl Responder {
 
     /// Completes a request that expects no response. The client is still throttled.
     pub fn send_nothing(self, cx: &Context, out: &mut ResponseBuffer) -> Reply {
-        out.throttle(self.charge(cx, || 0));
+        let throttle_ms = self.charge(cx, || 0);
+        out.throttle(throttle_ms);
         self.record(cx, || None);
         Reply::Done
     }
@@ -198,14 +202,20 @@ impl Responder {
         let error = error.name();
         let Responder { version, correlation_id, .. } = self;
         if let Some(peer) = cx.peer {
-            tracing::trace!(target: REQUEST_LOG, node, peer = peer.get(), %api, version, %error, latency_us, "inter-broker request");
+            tracing::trace!(
+                target: REQUEST_LOG, node, peer = peer.get(), %api, version, %error, latency_us,
+                "inter-broker request"
+            );
         } else {
             // Text from the client is recorded as string fields, which subscribers quote and
             // escape.
             let client_id = format!("{:.255}", cx.client_id);
             let user = format!("{:.255}", cx.user);
             let host = cx.client_host.trim_start_matches('/');
-            tracing::debug!(target: REQUEST_LOG, node, client_id, user, %host, %api, version, correlation_id, %error, latency_us, "request");
+            tracing::debug!(
+                target: REQUEST_LOG, node, client_id, user, %host, %api, version, correlation_id,
+                %error, latency_us, "request"
+            );
         }
     }
 
@@ -224,7 +234,7 @@ impl Responder {
 }
 
 fn metrics_of(cx: &Context) -> Option<&RequestMetrics> {
-    cx.node.meter.as_ref().filter(|_| !cx.inside)
+    if cx.inside { None } else { cx.node.meter.as_ref() }
 }
 
 #[inline]

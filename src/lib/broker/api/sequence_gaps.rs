@@ -74,13 +74,10 @@ impl SequenceGaps {
             return false;
         }
         let key = key_of(partition, batch);
-        let Some(gap) = self
-            .0
-            .remove(&key)
-            .filter(|gap| gap.behind_count > 0 && gap.is_before(batch) && is_missed())
-        else {
+        let Some(gap) = self.0.remove(&key) else { return false };
+        if gap.behind_count == 0 || !gap.is_before(batch) || !is_missed() {
             return false;
-        };
+        }
         self.0.insert(key, Gap { behind_count: gap.behind_count - 1, ..gap });
         true
     }

@@ -47,7 +47,8 @@ macro_rules! forwarded {
         fn first_error_code(responder: Responder, encoded: &ResponseBuffer) -> Option<i16> {
             let frame = Bytes::copy_from_slice(encoded.writer.bytes.get(4..)?);
             $(if responder.api == api::$module::$request::API {
-                return decode_response::<api::$module::$request>(responder.version, frame).ok()?.1.first_error_code();
+                let decoded = decode_response::<api::$module::$request>(responder.version, frame);
+                return decoded.ok()?.1.first_error_code();
             })*
             None
         }
@@ -80,9 +81,9 @@ pub async fn serve(
     responder: Responder,
     frame: Bytes,
 ) -> Result<ResponseBuffer, Close> {
-    send_to_controller(&cx, responder, frame)
-        .await
-        .inspect(|encoded| responder.record(&cx, || first_error_code(responder, encoded)))
+    let encoded = send_to_controller(&cx, responder, frame).await?;
+    responder.record(&cx, || first_error_code(responder, &encoded));
+    Ok(encoded)
 }
 
 async fn send_to_controller(
@@ -116,10 +117,12 @@ async fn send_to_controller(
                     Some(denied) => Some(handle_locally(&cx, denied).await?),
                     None => None,
                 };
-                return authorize::merge(&cx, responder, finish(&cx, &response).await?, denied);
+                let allowed = finish(&cx, &response).await?;
+                return authorize::merge(&cx, responder, allowed, denied);
             }
             earlier_count += 1;
         }
+
         if Instant::now() >= deadline {
             // The local handler finds no controller, and builds the error response for its API.
             return handle_locally(&cx, frame).await;
@@ -156,11 +159,8 @@ async fn forward_to(cx: &Context, leader: BrokerId, frame: &Bytes) -> Option<For
         request,
         earlier_count,
     };
-    let result = tokio::time::timeout(
-        REQUEST_TIMEOUT,
-        cx.node.peers.call(leader, PeerConnectionClass::Forward, 0, &request),
-    )
-    .await;
+    let call = cx.node.peers.call(leader, PeerConnectionClass::Forward, 0, &request);
+    let result = tokio::time::timeout(REQUEST_TIMEOUT, call).await;
     result.ok()?.ok().filter(|response| response.outcome != NOT_CONTROLLER)
 }
 
@@ -187,6 +187,7 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
     if !role.i_lead {
         return not_controller();
     }
+
     let sent = Some((request.request, request.earlier_count))
         .filter(|(request, _)| *request != Uuid::ZERO);
     let user = if request.user.is_empty() { cx.user.clone() } else { request.user.into() };
@@ -205,6 +206,7 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
     if node.quorum.roles.role() != role {
         return not_controller();
     }
+
     match encoded {
         Ok(encoded) => {
             let index = i64::try_from(node.metadata.applied()).unwrap_or(i64::MAX);

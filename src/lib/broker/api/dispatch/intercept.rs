@@ -70,8 +70,11 @@ impl Interception {
     ) -> Option<Box<Interception>> {
         let api = responder.api;
         let rules = cx.node.interceptor.rules();
-        let layout =
-            layout_of(api).filter(|_| !cx.inside && *cx.client_id != *LAUNCHER_CLIENT_ID)?;
+        if cx.inside || *cx.client_id == *LAUNCHER_CLIENT_ID {
+            return None;
+        }
+
+        let layout = layout_of(api)?;
         let may_match =
             |filter: &Filter| filter.matches_header(cx.node.id().get(), api, &cx.client_id);
         let may_fire = |it: &&Arc<StoredFault>| {
@@ -82,6 +85,7 @@ impl Interception {
         {
             return None;
         }
+
         let header_len = body.frame().len() - body.left();
         let mut this = Box::new(Interception {
             cx: Arc::clone(cx),
@@ -111,6 +115,7 @@ impl Interception {
                 }
             }
         }
+
         let matches = |trace: &&Arc<Trace>| {
             may_match(&trace.filter)
                 && this.targets.iter().any(|target| trace.filter.matches(target))
@@ -130,18 +135,25 @@ impl Interception {
         } else {
             &*remaining
         };
+
         if self.has_fired(Action::Disconnect)
             || !candidates.iter().any(|target| filter.matches(target))
-            || !stored.fire()
         {
             return;
         }
+
+        let has_fired = stored.fire();
+        if !has_fired {
+            return;
+        }
+
         self.fired.push(Arc::clone(stored));
         match action {
-            Action::Error(code) => self
-                .errors
-                .0
-                .extend(remaining.extract_if(.., |it| filter.matches(it)).map(|it| (it, code))),
+            Action::Error(code) => {
+                for target in remaining.extract_if(.., |target| filter.matches(target)) {
+                    self.errors.0.push((target, code));
+                }
+            }
             Action::Disconnect | Action::DropResponse => {
                 remaining.retain(|target| !filter.matches(target))
             }
@@ -205,6 +217,7 @@ impl Interception {
         if self.has_fired(Action::Disconnect) {
             return Err(Close);
         }
+
         let mut own = ResponseBuffer::default();
         let mut rest = None;
         if !self.errors.0.is_empty() {
@@ -215,6 +228,7 @@ impl Interception {
             }
             rest = has_failed.then_some(body.bytes);
         }
+
         // Another node may encode the response to a forwarded request.
         let is_forwarded = forward::is_forwarded(self.responder.api);
         self.needs_amending = rest.is_some() || is_forwarded;
@@ -226,6 +240,7 @@ impl Interception {
                 frame
             }
         };
+
         coalescer.injected = self.errors.clone();
         let reply = serve(&self.cx, self.responder, body, &mut own, coalescer);
         coalescer.injected = InjectedErrors::default();
@@ -248,7 +263,8 @@ impl Interception {
             // Later Produce requests must not start, or their responses would be dropped too.
             Reply::Pipelined(work) if self.has_fired(Action::DropResponse) => {
                 Reply::Suspended(Box::pin(async move {
-                    drop((work.await, self));
+                    let _ = work.await;
+                    drop(self);
                     Box::new(|_: &mut ResponseBuffer, _: &mut WriteCoalescer| Err(Close)) as Resume
                 }))
             }
@@ -262,7 +278,8 @@ impl Interception {
                 let resume = work.await;
                 Box::new(move |out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer| {
                     let mut own = ResponseBuffer::default();
-                    self.follow(resume(&mut own, coalescer)?, own, out)
+                    let reply = resume(&mut own, coalescer)?;
+                    self.follow(reply, own, out)
                 }) as Resume
             })),
         })
@@ -372,11 +389,8 @@ impl NodeView for Context {
             TopicRef::Name(name) => (name.to_string(), Uuid::ZERO, index),
             TopicRef::Id(id) => (String::new(), id, index),
         };
-        self.node
-            .with_fetch_sessions(|sessions| sessions.activate_all(id))
-            .into_iter()
-            .map(partition)
-            .collect()
+        let partitions = self.node.with_fetch_sessions(|sessions| sessions.activate_all(id));
+        partitions.into_iter().map(partition).collect()
     }
 
     fn share_session(&self, group: &str, member: &str) -> Vec<(Uuid, i32)> {

@@ -57,7 +57,8 @@ pub fn begin(
             Ok(responder.send_unthrottled(cx, &FaultsResponse {}, &[], out))
         }
         Api::LoadFaults => {
-            let ids = cx.node.interceptor.load().into_iter().map(u64::cast_signed).collect();
+            let loaded = cx.node.interceptor.load();
+            let ids = loaded.into_iter().map(u64::cast_signed).collect();
             Ok(responder.send_unthrottled(cx, &LoadFaultsResponse { ids }, &[], out))
         }
         Api::Trace => {
@@ -73,10 +74,14 @@ pub fn begin(
             let cx = cx.clone();
             let wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(&cx, responder, &trace.take(wait).await))
+                let response = trace.take(wait).await;
+                Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
+        Api::Raft => {
+            receive(cx, responder.decode(cx, body)?)?;
+            Ok(Reply::Done)
+        }
         Api::Control => {
             let peer = cx.peer.ok_or(Close)?;
             let request = responder.decode(cx, body)?;
@@ -91,14 +96,16 @@ pub fn begin(
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(&cx, responder, &forward::handle_forwarded(&cx, request).await))
+                let response = forward::handle_forwarded(&cx, request).await;
+                Ok(encode(&cx, responder, &response))
             })))
         }
         Api::ShareState => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(&cx, responder, &cx.node.share_service.handle(request).await))
+                let response = cx.node.share_service.handle(request).await;
+                Ok(encode(&cx, responder, &response))
             })))
         }
         Api::BrokerReport => {
@@ -106,25 +113,24 @@ pub fn begin(
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(
-                    &cx,
-                    responder,
-                    &cx.node.controller_client.handle_report(peer, &request).await,
-                ))
+                let response = cx.node.controller_client.handle_report(peer, &request).await;
+                Ok(encode(&cx, responder, &response))
             })))
         }
         Api::DescribeLogs => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(&cx, responder, &cx.node.elections().describe_logs(&request).await))
+                let response = cx.node.elections().describe_logs(&request).await;
+                Ok(encode(&cx, responder, &response))
             })))
         }
         Api::MaintainLogs => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(&cx, responder, &k30009_maintain_logs::handle(&cx.node, request).await))
+                let response = k30009_maintain_logs::handle(&cx.node, request).await;
+                Ok(encode(&cx, responder, &response))
             })))
         }
         Api::QuorumReport => {
@@ -143,7 +149,10 @@ pub fn begin(
 /// Makes a node's request that has not started yet close its connection instead, if the node has
 /// replaced that connection.
 pub fn in_order(cx: &Arc<Context>, api: Api, connection: ConnectionNumber, reply: Reply) -> Reply {
-    let Some(peer) = cx.peer.filter(|_| RequestOrder::applies_to(api)) else { return reply };
+    if !RequestOrder::applies_to(api) {
+        return reply;
+    }
+    let Some(peer) = cx.peer else { return reply };
     let Reply::Pending(request) = reply else { return reply };
     let node = Arc::clone(&cx.node);
     Reply::Pending(Box::pin(async move {

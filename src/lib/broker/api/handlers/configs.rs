@@ -155,6 +155,7 @@ pub async fn alter(
             results.push((resource_type, resource_name, Err(failure)));
             continue;
         }
+
         if checked.as_ref().is_ok_and(|(_, change)| sets_dead_letter_topic(change)) {
             if older_broker.is_none() {
                 older_broker = Some(cx.node.share_service.broker_without_dead_letters().await);
@@ -174,6 +175,7 @@ pub async fn alter(
                 continue;
             }
         }
+
         match checked {
             Ok((resource, change)) => {
                 sent.push((resource.clone(), (resource_type, resource_name)));
@@ -182,6 +184,7 @@ pub async fn alter(
             Err(failure) => results.push((resource_type, resource_name, Err(failure))),
         }
     }
+
     // If two names resolve to the same resource, the response uses the first.
     let names: BTreeMap<&Resource, &(i8, String)> =
         sent.iter().rev().map(|(resource, name)| (resource, name)).collect_map();
@@ -247,9 +250,10 @@ fn sets_dead_letter_topic(change: &ConfigUpdate) -> bool {
         name == DEAD_LETTER_TOPIC && value.is_some_and(|value| !value.trim().is_empty())
     };
     match change {
-        ConfigUpdate::Each(operations) => {
-            operations.iter().any(|(name, operation)| matches!(operation, Operation::Set(value) if sets(name, value.as_deref())))
-        }
+        ConfigUpdate::Each(operations) => operations.iter().any(|(name, operation)| {
+            let Operation::Set(value) = operation else { return false };
+            sets(name, value.as_deref())
+        }),
         ConfigUpdate::All(pairs) => pairs.iter().any(|(name, value)| sets(name, value.as_deref())),
     }
 }

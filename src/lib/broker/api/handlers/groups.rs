@@ -97,8 +97,14 @@ pub fn commit_event<P>(
     let exists = |one: &OffsetToCommit| {
         one.committed.topic_id.is_some_and(|id| table.topic_by_id(id).is_some())
     };
-    let mut offsets = commit.offsets.iter();
-    positions.retain(|_| offsets.next().is_some_and(exists));
+    let mut kept_count = 0;
+    for (index, offset) in commit.offsets.iter().enumerate() {
+        if exists(offset) {
+            positions.swap(kept_count, index);
+            kept_count += 1;
+        }
+    }
+    positions.truncate(kept_count);
     commit.offsets.retain(exists);
     Event::Commit(ticket, commit)
 }

@@ -133,6 +133,7 @@ pub fn begin(
         } else {
             table.topic(&name)
         };
+
         // An unknown topic id has no name to authorize.
         let named = topic
             .map(|topic| topic.name.as_str())
@@ -154,23 +155,24 @@ pub fn begin(
             let result = match (params, injected.or(denied)) {
                 (_, Some(code)) => rejected(code),
                 (None, None) => rejected(ErrorCode::InvalidRequiredAcks),
-                (Some(params), None) => progress.route(
-                    position,
-                    write(cx, params, partition_ref, topic, records, coalescer),
-                    params.acks,
-                ),
+                (Some(params), None) => {
+                    let outcome = write(cx, params, partition_ref, topic, records, coalescer);
+                    progress.route(position, outcome, params.acks)
+                }
             };
             if is_retriable(result.error_code) || injected.is_some_and(is_retriable_injected) {
                 coalescer.gaps.record_rejected(partition_ref, records);
             }
             results.push(ResponsePartitionResponse { index, ..result });
         }
+
         progress.response.responses.push(ResponseTopic {
             name,
             topic_id,
             partition_responses: results,
         });
     }
+
     match params {
         Some(params) => next_step(cx, responder, params, progress, out),
         None => Ok(responder.send(cx, progress.response.into(), out)),
@@ -195,6 +197,7 @@ fn next_step(
             progress,
         ))));
     }
+
     if !progress.unverified.is_empty() {
         return Ok(Reply::Suspended(Box::pin(verify_transaction(
             Arc::clone(cx),
@@ -203,6 +206,7 @@ fn next_step(
             progress,
         ))));
     }
+
     match params.acks {
         // With acks=0, closing the connection is the only way to make the client refresh its
         // metadata.
@@ -298,6 +302,7 @@ fn by_topic(topics: Vec<RequestTopicData>, version: i16) -> Vec<RequestTopicData
     if matches!(&topics[..], [only] if is_sorted(only)) {
         return topics;
     }
+
     let mut merged: Vec<RequestTopicData> = Vec::new();
     let mut positions = BTreeMap::new();
     let mut seen: BTreeMap<(usize, i32), usize> = BTreeMap::new();
@@ -307,10 +312,11 @@ fn by_topic(topics: Vec<RequestTopicData>, version: i16) -> Vec<RequestTopicData
         } else {
             (name.clone(), TopicId::ZERO)
         };
-        let position = *positions.entry(key).or_insert_with(|| {
+        let position = *positions.entry(key).or_insert(merged.len());
+        if position == merged.len() {
             merged.push(RequestTopicData { name, topic_id, partition_data: Vec::new() });
-            merged.len() - 1
-        });
+        }
+
         let Some(RequestTopicData { partition_data: partitions, .. }) = merged.get_mut(position)
         else {
             continue;
@@ -362,9 +368,11 @@ async fn validate_offloaded(
     } else {
         cx.node.pools.overflow.run(check(INLINE_BYTES_MAX)).await.flatten()
     };
+
     if valid.is_none() {
         valid = cx.node.pools.cpu.run(check(usize::MAX)).await.flatten();
     }
+
     // The job may have finished before it was awaited, in which case this task has not yielded yet.
     tokio::task::yield_now().await;
     Box::new(move |out, coalescer| {
@@ -411,6 +419,7 @@ async fn verify_transaction(
     for other in std::mem::take(&mut progress.unverified) {
         progress.set_result(other.position, rejected(ErrorCode::InvalidProducerIdMapping));
     }
+
     let partitions: Vec<_> = unverified
         .iter()
         .map(|opening| (Arc::clone(&opening.partition), opening.batch.header.base_sequence))
@@ -423,10 +432,11 @@ async fn verify_transaction(
         for (UnverifiedBatch { position, partition, batch }, proof) in
             unverified.into_iter().zip(proofs)
         {
-            let (tick, now, header) =
-                (cx.node.clock().tick(), cx.node.clock().wall(), batch.header);
-            let ((name, topic_id), index) =
-                (progress.topic_at(position), partition.tp().partition.get());
+            let tick = cx.node.clock().tick();
+            let now = cx.node.clock().wall();
+            let header = batch.header;
+            let (name, topic_id) = progress.topic_at(position);
+            let index = partition.tp().partition.get();
             let written = match proof {
                 Ok(proof) => partition
                     .append(&ValidBatch { proof, ..batch }, acks, tick, now)
@@ -537,12 +547,14 @@ fn write(
     records: &Bytes,
     coalescer: &mut WriteCoalescer,
 ) -> AppendResult {
-    let (ProduceParams { version, acks, .. }, (name, _, index)) = (params, partition_ref);
+    let ProduceParams { version, acks, .. } = params;
+    let (name, _, index) = partition_ref;
     let unknown = if version >= TOPIC_ID_VERSION {
         ErrorCode::UnknownTopicId
     } else {
         ErrorCode::UnknownTopicOrPartition
     };
+
     let internal = |name: &str| TopicName::new(name).is_ok_and(|name| name.is_internal());
     let Some(topic) = topic else {
         return Err(if internal(name) { ErrorCode::InvalidTopicException } else { unknown }.into());
@@ -551,30 +563,14 @@ fn write(
         return Err(ErrorCode::InvalidTopicException.into());
     }
     let Some(partition) = topic.partition(index) else {
-        let not_leader = cx
-            .node
-            .metadata
-            .not_leader_error(topic, index)
-            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let leads = matches!(not_leader, crate::replica::ReplicaError::NotLeader { leader, .. } if leader == Some(cx.node.id()));
-        if leads && cx.node.partitions.lacks_some() {
-            let error_message = Some(
-                "the leader cannot open this partition, possibly because its disk is full; see \
-                 the broker log"
-                    .to_owned(),
-            );
-            return Err(ResponsePartitionResponse {
-                error_message,
-                ..rejected(ErrorCode::KafkaStorageError)
-            }
-            .into());
-        }
-        return Err(not_written(&not_leader.into()).into());
+        return Err(missing_replica(cx, topic, index));
     };
     if !params.is_transactional && is_transactional_batch(records) {
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
-    let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
+
+    let tick = cx.node.clock().tick();
+    let now = cx.node.clock().wall();
     let offloaded = |is_large| NotWritten::Offloaded {
         partition: Arc::clone(partition),
         records: records.clone(),
@@ -583,6 +579,7 @@ fn write(
     if tick.ms_since(params.began) >= INLINE_MS_MAX {
         return Err(offloaded(false));
     }
+
     let work_bytes_max =
         if tick.ms_since(params.began) < INLINE_DECOMPRESS_MS_MAX { INLINE_BYTES_MAX } else { 0 };
     let valid = validate_within(
@@ -595,6 +592,25 @@ fn write(
         .map_err(|error| invalid(&error, partition))?
         .ok_or_else(|| offloaded(work_bytes_max > 0))?;
     store(partition, partition_ref, batch, acks, (tick, now), coalescer)
+}
+
+/// Builds the result for a partition that has no open replica on this node.
+fn missing_replica(cx: &Context, topic: &Topic, index: i32) -> NotWritten {
+    let Some(not_leader) = cx.node.metadata.not_leader_error(topic, index) else {
+        return ErrorCode::UnknownTopicOrPartition.into();
+    };
+    let leads = matches!(
+        not_leader,
+        crate::replica::ReplicaError::NotLeader { leader, .. } if leader == Some(cx.node.id())
+    );
+    if leads && cx.node.partitions.lacks_some() {
+        let message = "the leader cannot open this partition, possibly because its disk is full; \
+             see the broker log";
+        let result = rejected(ErrorCode::KafkaStorageError);
+        return ResponsePartitionResponse { error_message: Some(message.to_owned()), ..result }
+            .into();
+    }
+    not_written(&not_leader.into()).into()
 }
 
 /// Returns a topic's validation config, adjusted for the request version.
@@ -615,10 +631,9 @@ fn store(
     (tick, now): (Tick, WallMs),
     coalescer: &mut WriteCoalescer,
 ) -> AppendResult {
-    if coalescer
-        .gaps
-        .holds_back(partition_ref, &batch.header, || partition.misses_before(&batch.header))
-    {
+    let is_missed = || partition.misses_before(&batch.header);
+    let is_held_back = coalescer.gaps.holds_back(partition_ref, &batch.header, is_missed);
+    if is_held_back {
         // NOT_ENOUGH_REPLICAS makes every client retry without looking for another leader.
         let error_message = Some(
             "an earlier batch from this producer was rejected and must be retried first".to_owned(),
@@ -629,6 +644,7 @@ fn store(
         }
         .into());
     }
+
     let producer_id = batch.header.producer_id;
     if producer_id >= 0
         && Log::is_producer_state_full()
@@ -637,10 +653,17 @@ fn store(
     {
         return Err(out_of_memory("to track another idempotent producer"));
     }
-    let written = match coalescer.has_next {
-        true => partition.gather(&batch, acks, tick, now).inspect(|_| coalescer.track(partition)),
-        false => partition.append(&batch, acks, tick, now),
+
+    let written = if coalescer.has_next {
+        let buffered = partition.gather(&batch, acks, tick, now);
+        if buffered.is_ok() {
+            coalescer.track(partition);
+        }
+        buffered
+    } else {
+        partition.append(&batch, acks, tick, now)
     };
+
     match written {
         Ok(written) => Ok((Arc::clone(partition), written)),
         Err(WriteError::Append(AppendError::NoTransaction { .. })) => {
@@ -716,18 +739,20 @@ async fn finish(
     let uncommitted = std::mem::take(&mut progress.uncommitted);
     // Start all waits now. A batch that is committed must count as a success even if its leader
     // changes while another partition is awaited.
-    let started = uncommitted.iter().map(|UncommittedBatch { partition, written, .. }| {
-        let flush = written
-            .needs_flush
-            .then(|| cx.node.flushes.begin(partition, written.end(), cx.node.clock().wall()));
-        (
-            flush,
-            (acks == Acks::All).then(|| {
-                partition.committed(written.end(), written.epoch, cx.node.clock().tick(), deadline)
-            }),
-        )
-    });
-    let started: Vec<_> = started.collect();
+    let mut started = Vec::with_capacity(uncommitted.len());
+    for UncommittedBatch { partition, written, .. } in &uncommitted {
+        let mut flush = None;
+        if written.needs_flush {
+            flush = Some(cx.node.flushes.begin(partition, written.end(), cx.node.clock().wall()));
+        }
+        let mut committed = None;
+        if acks == Acks::All {
+            let tick = cx.node.clock().tick();
+            committed = Some(partition.committed(written.end(), written.epoch, tick, deadline));
+        }
+        started.push((flush, committed));
+    }
+
     for (UncommittedBatch { position, partition, .. }, (flush, committed)) in
         uncommitted.iter().zip(started)
     {
@@ -737,13 +762,15 @@ async fn finish(
         {
             code = ErrorCode::KafkaStorageError;
         }
-        if let Some(committed) = committed.filter(|_| code == ErrorCode::None) {
+        if let Some(committed) = committed
+            && code == ErrorCode::None
+        {
             code = to_wire::outcome(committed.await);
         }
         if code.is_error() {
             let mut result = rejected(code);
-            if let Some((leader, epoch)) =
-                partition.leader().filter(|_| code == ErrorCode::NotLeaderOrFollower)
+            if code == ErrorCode::NotLeaderOrFollower
+                && let Some((leader, epoch)) = partition.leader()
             {
                 result.current_leader =
                     ResponseCurrentLeader { leader_id: leader.get(), leader_epoch: epoch.get() };

@@ -149,7 +149,8 @@ enum PartitionResult {
 impl PartitionResult {
     /// Returns whether the reader has all the data that is available to it.
     fn is_drained(&self) -> bool {
-        matches!(self, PartitionResult::Read(got, _) if got.slice.is_none() && !got.has_more && got.diverging.is_none())
+        let PartitionResult::Read(fetched, _) = self else { return false };
+        fetched.slice.is_none() && !fetched.has_more && fetched.diverging.is_none()
     }
 }
 
@@ -164,9 +165,11 @@ pub fn begin(
     if cx.inside && request.replica_id == REPAIR_REPLICA_ID {
         let cx = Arc::clone(cx);
         return Ok(Reply::Pending(Box::pin(async move {
-            Ok(responder.encode(&cx, WithRecords::from(repair::handle(&cx, request).await)))
+            let response = repair::handle(&cx, request).await;
+            Ok(responder.encode(&cx, WithRecords::from(response)))
         })));
     }
+
     let version = responder.version;
     let by_id = version >= TOPIC_ID_VERSION;
     let now = cx.node.clock().tick();
@@ -179,6 +182,7 @@ pub fn begin(
             i32::try_from(cx.node.settings().replica_lag_ms_max / 2).unwrap_or(i32::MAX);
         request.max_wait_ms = request.max_wait_ms.min(wait_ms_max.max(REPLICA_WAIT_MS_MIN));
     }
+
     let context = if FetchSessions::is_sessionless(&request) {
         Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(&mut request, by_id)))
     } else {
@@ -188,6 +192,7 @@ pub fn begin(
             sessions.open(now, &mut request, by_id)
         })
     };
+
     let context = match context {
         Ok(context) => context,
         Err(error) => return Ok(responder.send(cx, failed(to_wire::session(error), 0), out)),
@@ -195,8 +200,9 @@ pub fn begin(
     // A negative limit is invalid.
     let negative = request.max_bytes < 0
         || context.wanted.iter().any(|(_, partition)| partition.partition_max_bytes < 0);
-    let Some(isolation) = isolation_of(request.isolation_level).filter(|_| !negative) else {
-        return Ok(responder.send(cx, failed_partitions(context), out));
+    let isolation = match isolation_of(request.isolation_level) {
+        Some(isolation) if !negative => isolation,
+        Some(_) | None => return Ok(responder.send(cx, failed_partitions(context), out)),
     };
     let broker_max = cx.node.settings().fetch_bytes_max;
     let broker_max =
@@ -223,6 +229,7 @@ pub fn begin(
     {
         cx.node.partitions.replication().parked.release(id);
     }
+
     let table = cx.node.partitions.table();
     fetch.watch_each(&table);
     fetch.check_quota();
@@ -234,6 +241,7 @@ pub fn begin(
     if !waits && attempt.on_disk.is_empty() {
         return Ok(responder.send(cx, fetch.answer(attempt), out));
     }
+
     // A client must not receive records long after its SASL session has expired.
     let session_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
     let deadline = now.plus_ms(
@@ -242,7 +250,8 @@ pub fn begin(
     let cx = Arc::clone(cx);
     let unknown = attempt.unknown();
     Ok(Reply::Pending(Box::pin(async move {
-        Ok(responder.encode(&cx, fetch.wait(deadline, unknown).await))
+        let response = fetch.wait(deadline, unknown).await;
+        Ok(responder.encode(&cx, response))
     })))
 }
 
@@ -320,6 +329,7 @@ impl Fetch {
         if let Some(code) = injected {
             return Err(PartitionResult::Unknown(code));
         }
+
         let found = match topic {
             TopicRef::Name(name) => {
                 self.may_read(name).map_err(PartitionResult::Unknown)?;
@@ -377,6 +387,7 @@ impl Fetch {
             on_disk: Vec::new(),
             on_disk_len: 0,
         };
+
         let throttle = self.throttle();
         let mut files_count = 0;
         for (topic, requested) in partitions {
@@ -404,26 +415,10 @@ impl Fetch {
                         params.bytes_max = 0;
                         params.first_batch_always = false;
                     }
-                    match self.attempt_read(
-                        partition,
-                        params,
-                        CompactionReport::decode(requested.replica_directory_id),
-                        &mut attempt,
-                    ) {
+                    let report = CompactionReport::decode(requested.replica_directory_id);
+                    match self.attempt_read(partition, params, report, &mut attempt) {
                         Ok((fetched, compaction)) => {
-                            match self.preferred_replica(partition, requested.fetch_offset) {
-                                // This result counts against no limit, so it must not hold records
-                                // or aborted transactions.
-                                Some(preferred_replica) => PartitionResult::Redirected(
-                                    Box::new(FetchResult {
-                                        slice: None,
-                                        aborted: fetched.aborted.map(|_| Vec::new()),
-                                        ..fetched
-                                    }),
-                                    preferred_replica,
-                                ),
-                                None => PartitionResult::Read(Box::new(fetched), compaction),
-                            }
+                            self.result_of(partition, requested, fetched, compaction)
                         }
                         Err(error) => PartitionResult::Failed(error),
                     }
@@ -454,6 +449,25 @@ impl Fetch {
             attempt.results.push(result);
         }
         attempt
+    }
+
+    /// Returns the result of a successful read, or a redirect to the preferred read replica.
+    fn result_of(
+        &self,
+        partition: &Partition,
+        requested: &RequestPartition,
+        fetched: FetchResult,
+        compaction: Option<LeaderCompaction>,
+    ) -> PartitionResult {
+        let Some(replica) = self.preferred_replica(partition, requested.fetch_offset) else {
+            return PartitionResult::Read(Box::new(fetched), compaction);
+        };
+        // This result counts against no limit, so it must not hold records or aborted transactions.
+        let aborted = fetched.aborted.map(|_| Vec::new());
+        PartitionResult::Redirected(
+            Box::new(FetchResult { slice: None, aborted, ..fetched }),
+            replica,
+        )
     }
 
     /// Reads one partition, and records any data that must be loaded first. Once the response is
@@ -489,7 +503,10 @@ impl Fetch {
     /// consumer's rack. The replica must be in sync, be in that rack and have the offset, or it
     /// would send the consumer back.
     fn preferred_replica(&self, partition: &Partition, at: i64) -> Option<BrokerId> {
-        let rack = self.rack.as_ref().filter(|_| self.reader == Reader::Consumer)?;
+        if self.reader != Reader::Consumer {
+            return None;
+        }
+        let rack = self.rack.as_ref()?;
         let me = self.cx.node.id();
         let image = self.cx.node.image();
         let known = image.topic_by_id(partition.topic_id())?.partition(partition.tp().partition)?;
@@ -576,7 +593,9 @@ impl Fetch {
             deduplicate(self.context.wanted.iter().filter_map(|(topic, requested)| {
                 self.find(&table, topic, requested.partition).ok()
             }));
-        watched.iter().for_each(|partition| partition.watch(self.reader, &watch));
+        for partition in watched {
+            partition.watch(self.reader, &watch);
+        }
         watch
     }
 
@@ -598,7 +617,9 @@ impl Fetch {
             follower.look = ReadPhase::Again;
             parked = Some(cx.node.partitions.replication().parked.park(follower.id, &waiter));
         }
-        let _watch = self.context.round.is_none().then(|| self.watch_all(&waiter));
+
+        let _watch =
+            if self.context.round.is_none() { Some(self.watch_all(&waiter)) } else { None };
         let timer = tokio::time::sleep(Duration::from_millis(
             deadline.ms_since(self.cx.node.clock().tick()),
         ));
@@ -606,9 +627,13 @@ impl Fetch {
         let mut was_woken = false;
         loop {
             let FetchContext { round, wanted: partitions, .. } = &mut self.context;
-            let may_wait = round.as_mut().is_none_or(|round| {
-                cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, partitions))
-            });
+            let may_wait = match round {
+                Some(round) => {
+                    cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, partitions))
+                }
+                None => true,
+            };
+
             self.check_quota();
             // The watches were registered before this attempt, so no later change is missed.
             let attempt = self.attempt(&self.cx.node.partitions.table());
@@ -616,12 +641,15 @@ impl Fetch {
                 // If loading keeps failing, the last attempt reads the disk itself and reports the
                 // error.
                 spawn_blocking_isolated("a disk read", move || {
-                    attempt.on_disk.iter().for_each(|missing| drop(missing.load()))
+                    for missing in &attempt.on_disk {
+                        let _ = missing.load();
+                    }
                 })
                 .await;
                 self.loads_count += 1;
                 continue;
             }
+
             let is_released = !may_wait || parked.as_ref().is_some_and(ParkedFetch::is_released);
             // Respond at once if a partition has become unknown. A consumer that misses a deletion
             // would continue at the same offset in a new topic of that name.
@@ -638,6 +666,7 @@ impl Fetch {
                 drop(parked);
                 return self.answer(attempt);
             }
+
             // Release its open files during the wait.
             drop(attempt);
             tokio::select! {
@@ -657,6 +686,7 @@ impl Fetch {
                 attempt.throttled_len,
             );
         }
+
         let FetchContext { kind, wanted: partitions, round } = self.context;
         let round = round.map(|round| {
             (round, attempt.results.iter().map(PartitionResult::is_drained).collect::<Vec<_>>())
@@ -665,23 +695,26 @@ impl Fetch {
         let mut copied = 0;
         let mut results = Vec::with_capacity(partitions.len());
         let mut leaders = BTreeSet::new();
-        let mut records_of = |slice: FileSlice| {
-            let records = response_records(&slice, &mut slices, &mut copied);
-            records
-                .map_err(|error| self.cx.node.partitions.faults().send_failed(&slice, error))
-                .ok()
-        };
+        let mut records_of =
+            |slice: FileSlice| match response_records(&slice, &mut slices, &mut copied) {
+                Ok(records) => Some(records),
+                Err(error) => {
+                    self.cx.node.partitions.faults().send_failed(&slice, error);
+                    None
+                }
+            };
         for ((topic, requested), result) in partitions.iter().zip(attempt.results) {
             let answer =
                 partition_response(self.version, requested.partition, result, &mut records_of);
             leaders.extend(BrokerId::new(answer.current_leader.leader_id));
             results.push((topic.clone(), answer));
         }
+
         let session_id = match kind {
             FetchKind::Sessionless => 0,
             _ => {
-                let (now, by_replica) =
-                    (self.cx.node.clock().tick(), matches!(self.reader, Reader::Replica(_)));
+                let now = self.cx.node.clock().tick();
+                let by_replica = matches!(self.reader, Reader::Replica(_));
                 self.cx.node.with_fetch_sessions(|sessions| {
                     let id = sessions.finish(now, kind, by_replica, partitions, &mut results);
                     if let Some((round, are_drained)) = round {
@@ -691,10 +724,12 @@ impl Fetch {
                 })
             }
         };
+
         let mut responses = Vec::new();
         for (topic, answer) in results {
             push_partition(&mut responses, topic, answer);
         }
+
         let node_endpoints = leader_endpoints(&self.cx, &leaders, |node_id, host, port, rack| {
             ResponseNodeEndpoint { node_id, host, port, rack }
         });
@@ -741,9 +776,15 @@ fn partition_response(
             };
         }
     };
-    let Some(records) = fetched.slice.map_or(Some(Records::EMPTY), records_of) else {
+
+    let records = match fetched.slice {
+        Some(slice) => records_of(slice),
+        None => Some(Records::EMPTY),
+    };
+    let Some(records) = records else {
         return error_partition(index, ErrorCode::KafkaStorageError);
     };
+
     let aborted = fetched.aborted.map(|aborted| {
         let entries = aborted.into_iter();
         entries

@@ -62,12 +62,16 @@ pub async fn handle(
     version: i16,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let visibility = match (cx.peer, request.isolation_level) {
-        (Some(peer), _) if peer.get() == request.replica_id => Visibility::Follower,
-        (_, _) if request.replica_id == DEBUGGING_REPLICA_ID => Visibility::Debugger,
-        (_, 1) => Visibility::Client(Isolation::Committed),
-        (_, _) => Visibility::Client(Isolation::Uncommitted),
+    let visibility = if cx.peer.is_some_and(|peer| peer.get() == request.replica_id) {
+        Visibility::Follower
+    } else if request.replica_id == DEBUGGING_REPLICA_ID {
+        Visibility::Debugger
+    } else if request.isolation_level == 1 {
+        Visibility::Client(Isolation::Committed)
+    } else {
+        Visibility::Client(Isolation::Uncommitted)
     };
+
     let mut once = BTreeSet::new();
     let mut twice = BTreeSet::new();
     for topic in &request.topics {
@@ -79,6 +83,7 @@ pub async fn handle(
             }
         }
     }
+
     let mut reported = BTreeSet::new();
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
@@ -90,6 +95,7 @@ pub async fn handle(
                 partitions.push(failed(index, code));
                 continue;
             }
+
             let key = (index, topic.name.as_str());
             if twice.contains(&key) {
                 if reported.insert(key) {
@@ -97,6 +103,7 @@ pub async fn handle(
                 }
                 continue;
             }
+
             let partition = cx
                 .node
                 .partitions
@@ -104,19 +111,20 @@ pub async fn handle(
                 .topic(&topic.name)
                 .and_then(|topic| topic.partition(index))
                 .cloned();
-            partitions.push(match partition {
+            let result = match partition {
                 Some(partition) => {
                     list_partition(cx, partition, requested, version, visibility).await
                 }
-                None => failed(
-                    index,
-                    cx.node.metadata.missing_replica_error(
-                        cx.node.partitions.table().topic(&topic.name),
-                        index,
-                    ),
-                ),
-            });
+                None => {
+                    let table = cx.node.partitions.table();
+                    let code =
+                        cx.node.metadata.missing_replica_error(table.topic(&topic.name), index);
+                    failed(index, code)
+                }
+            };
+            partitions.push(result);
         }
+
         if !partitions.is_empty() {
             response.topics.push(ResponseTopic { name: topic.name.clone(), partitions });
         }
@@ -146,6 +154,7 @@ async fn list_partition(
     let Some(query) = OffsetQuery::read(requested.timestamp, version) else {
         return failed(index, ErrorCode::UnsupportedVersion);
     };
+
     let current_epoch = LeaderEpoch::new(requested.current_leader_epoch);
     let found = match query {
         OffsetQuery::Latest
@@ -200,6 +209,7 @@ fn find(
         Visibility::Client(Isolation::Committed) => offsets.last_stable,
         Visibility::Follower | Visibility::Debugger => offsets.log_end,
     };
+
     // A new leader whose high watermark may still be behind must not report a stale end or a
     // missing offset (KIP-207).
     let settled = || match visibility {

@@ -1,6 +1,5 @@
 //! Key 3, Metadata: the brokers, and the topics with their partition leaders.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -47,25 +46,26 @@ enum RequestedTopics {
 /// it when it retries.
 pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> MetadataResponse {
     let image = image_after_failover(cx).await;
-    let with_operations =
-        |name: &str, topic: ResponseTopic| match request.include_topic_authorized_operations {
-            true => ResponseTopic {
-                topic_authorized_operations: cx.operations(AclResource::Topic(name)),
-                ..topic
-            },
-            false => topic,
-        };
+    let with_operations = |name: &str, mut topic: ResponseTopic| {
+        if request.include_topic_authorized_operations {
+            topic.topic_authorized_operations = cx.operations(AclResource::Topic(name));
+        }
+        topic
+    };
+
     let unreachable: Vec<BrokerId> = image
         .brokers()
         .map(|broker| broker.id)
         .filter(|id| cx.address_of(*id, &image).is_none())
         .collect();
+
     // Older clients do not know the code, and would not retry.
     let not_found = if version < NOT_FOUND_FROM {
         ErrorCode::LeaderNotAvailable
     } else {
         ErrorCode::ListenerNotFound
     };
+
     let describe = |topic: &Topic| {
         with_operations(topic.name.as_str(), describe_topic(&image, topic, &unreachable, not_found))
     };
@@ -83,19 +83,22 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
             .collect(),
         RequestedTopics::Names(names) => {
             let mut new = Vec::new();
-            let results = names.iter().map(|name| match (may_describe(name), image.topic(name)) {
-                (Err(code), _) => failed(code, Some(name), Uuid::ZERO),
-                (Ok(()), Some(topic)) => describe(topic),
-                (Ok(()), None) if !creates => with_operations(name, unknown(name)),
-                (Ok(()), None) => match may_create(cx, name) {
-                    Err(code) => failed(code, Some(name), Uuid::ZERO),
-                    Ok(()) => {
-                        new.push(name.as_str());
-                        with_operations(name, unknown(name))
-                    }
-                },
-            });
-            let results = results.collect();
+            let mut results = Vec::with_capacity(names.len());
+            for name in &names {
+                let result = match (may_describe(name), image.topic(name)) {
+                    (Err(code), _) => failed(code, Some(name), Uuid::ZERO),
+                    (Ok(()), Some(topic)) => describe(topic),
+                    (Ok(()), None) if !creates => with_operations(name, unknown(name)),
+                    (Ok(()), None) => match may_create(cx, name) {
+                        Err(code) => failed(code, Some(name), Uuid::ZERO),
+                        Ok(()) => {
+                            new.push(name.as_str());
+                            with_operations(name, unknown(name))
+                        }
+                    },
+                };
+                results.push(result);
+            }
             create(cx, new).await;
             results
         }
@@ -109,6 +112,7 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         }
         RequestedTopics::Invalid(topics) => topics.into_iter().map(invalid_topic).collect(),
     };
+
     // A request does not reveal whether it comes from a transactional producer or an admin client.
     // librdkafka is therefore given stopped brokers in any cluster that uses transactions.
     let may_await_stopped =
@@ -165,8 +169,11 @@ async fn dead(cx: &Context, image: &ClusterImage) -> Vec<BrokerId> {
     let serving = others.filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
     let mut pings: JoinSet<Option<BrokerId>> = JoinSet::new();
     for id in serving {
-        let broker_entry = cx.node.clone();
-        pings.spawn(async move { (!broker_entry.peers.may_live(id).await).then_some(id) });
+        let node = cx.node.clone();
+        pings.spawn(async move {
+            let may_live = node.peers.may_live(id).await;
+            if may_live { None } else { Some(id) }
+        });
     }
     pings.join_all().await.into_iter().flatten().collect()
 }
@@ -180,21 +187,14 @@ fn requested_topics(version: i16, topics: Option<Vec<RequestTopic>>) -> Requeste
     }
     let by_id = topics.iter().any(|topic| topic.topic_id != Uuid::ZERO);
     if by_id && version >= BY_ID_FROM {
-        let mut distinct = BTreeSet::new();
         let ids = topics.into_iter().map(|topic| topic.topic_id).filter(|id| *id != Uuid::ZERO);
-        return RequestedTopics::Ids(ids.filter(|id| distinct.insert(*id)).collect());
+        return RequestedTopics::Ids(super::once(ids.collect(), |id| *id).collect());
     }
     if by_id || topics.iter().any(|topic| topic.name.is_none()) {
         return RequestedTopics::Invalid(topics);
     }
-    let mut distinct = BTreeSet::new();
-    RequestedTopics::Names(
-        topics
-            .into_iter()
-            .filter_map(|topic| topic.name)
-            .filter(|name| distinct.insert(name.clone()))
-            .collect(),
-    )
+    let names = topics.into_iter().filter_map(|topic| topic.name).collect();
+    RequestedTopics::Names(super::once(names, String::clone).collect())
 }
 
 /// Authorizes topic creation, which needs Create on the cluster or on the topic.

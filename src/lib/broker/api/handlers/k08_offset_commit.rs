@@ -33,6 +33,7 @@ pub async fn handle(
         } else {
             table.topic_by_id(requested.topic_id)
         };
+
         let unknown = match topic {
             None if version >= IDS_FROM => ErrorCode::UnknownTopicId,
             None | Some(_) => ErrorCode::UnknownTopicOrPartition,
@@ -61,12 +62,14 @@ pub async fn handle(
                 offsets.push(offset);
             }
         }
+
         topics.push(ResponseTopic {
             name: requested.name,
             topic_id: requested.topic_id,
             partitions,
         });
     }
+
     if !offsets.is_empty() {
         let commit = CommitOffsets {
             whom: member_identity(

@@ -54,6 +54,7 @@ pub async fn handle(
         }
         return OffsetFetchResponse { groups, ..OffsetFetchResponse::default() };
     }
+
     let newer = |topics: Vec<_>| topics.into_iter().map(newer_topic).collect();
     let group = RequestGroup {
         group_id: request.group_id,
@@ -85,9 +86,11 @@ async fn fetch_group(
         None,
         requested.member_epoch,
     );
+
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
         return ResponseGroup { group_id, topics: Vec::new(), error_code: code.code() };
     }
+
     let may_describe = |name: &str| cx.may(AclOperation::Describe, AclResource::Topic(name));
     let found = cx.node.group_service.read_group(&group_id, |groups| {
         groups.may_fetch(&member)?;
@@ -113,7 +116,9 @@ async fn fetch_group(
             }
         };
         if stable {
-            topics.iter_mut().for_each(|topic| withhold_unstable(groups, &group_id, table, topic));
+            for topic in &mut topics {
+                withhold_unstable(groups, &group_id, table, topic);
+            }
         }
         Ok(topics)
     });
@@ -139,23 +144,27 @@ fn fetch_topic(
     may_describe: &impl Fn(&str) -> Result<(), ErrorCode>,
 ) -> ResponseGroupTopic {
     let by_id = version >= IDS_FROM;
-    let name = match by_id {
-        true => table.topic_by_id(requested.topic_id).map(|topic| topic.name.clone()),
+    let name = if by_id {
+        table.topic_by_id(requested.topic_id).map(|topic| topic.name.clone())
+    } else {
         // Offsets may outlive their topic, so the name is enough.
-        false => TopicName::new(&requested.name).ok(),
+        TopicName::new(&requested.name).ok()
     };
+
     if by_id && name.is_none() {
         return failed(requested, ErrorCode::UnknownTopicId.code());
     }
     if let Err(code) = may_describe(name.as_ref().map_or(&requested.name, |name| name.as_str())) {
         return failed(requested, code.code());
     }
+
     // A name refers to the topic that has it now.
     let topic_id = if by_id {
         Some(requested.topic_id)
     } else {
         table.topic(&requested.name).map(|topic| topic.id)
     };
+
     let partitions = once(requested.partition_indexes, |index| *index).map(|index| {
         let target = name.as_ref().zip(PartitionIndex::new(index));
         partition(
@@ -209,9 +218,10 @@ fn withhold_unstable(
     table: &Table,
     response: &mut ResponseGroupTopic,
 ) {
-    let name = match response.name.is_empty() {
-        true => table.topic_by_id(response.topic_id).map(|topic| topic.name.clone()),
-        false => TopicName::new(&response.name).ok(),
+    let name = if response.name.is_empty() {
+        table.topic_by_id(response.topic_id).map(|topic| topic.name.clone())
+    } else {
+        TopicName::new(&response.name).ok()
     };
     let Some(name) = name else { return };
     for found in

@@ -32,9 +32,11 @@ pub async fn handle(
             Err(code) => not_found(key, code),
         });
     }
+
     if version >= KEYS_FROM {
         return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
     }
+
     let ResponseCoordinator { node_id, host, port, error_code, error_message, key: _ } =
         coordinators.swap_remove(0);
     // On success, older versions have the message "NONE" and newer ones an empty message.

@@ -19,9 +19,8 @@ pub async fn handle(cx: &Context, _version: i16, request: HeartbeatRequest) -> H
         request.group_instance_id.as_deref(),
         request.generation_id,
     );
-    let error_code = match submit!(cx, &request.group_id, Heartbeat, |ticket| Event::Heartbeat(
-        ticket, member
-    )) {
+    let event = |ticket| Event::Heartbeat(ticket, member);
+    let error_code = match submit!(cx, &request.group_id, Heartbeat, event) {
         Ok(result) => code_of(&result),
         Err(unavailable) => to_wire::unavailable(unavailable).code(),
     };

@@ -20,21 +20,21 @@ pub async fn handle(cx: &Context, version: i16, request: LeaveGroupRequest) -> L
     if let Err(code) = cx.may(AclOperation::Read, AclResource::Group(&request.group_id)) {
         return failed(code);
     }
-    let members = match version < SEVERAL_FROM {
-        true => vec![RequestMember { member_id: request.member_id, ..RequestMember::default() }],
-        false => request.members,
+
+    let members = if version < SEVERAL_FROM {
+        vec![RequestMember { member_id: request.member_id, ..RequestMember::default() }]
+    } else {
+        request.members
     };
+
     let leaving = members.iter().map(|one| LeavingMember {
         member: member(&one.member_id),
         instance: one.group_instance_id.as_deref().map(InstanceId::new),
     });
     let group = request.group_id;
     let leaving = leaving.collect();
-    let results = match submit!(cx, &group, Leave, |ticket| Event::Leave(
-        ticket,
-        group.as_str().into(),
-        leaving
-    )) {
+    let event = |ticket| Event::Leave(ticket, group.as_str().into(), leaving);
+    let results = match submit!(cx, &group, Leave, event) {
         Ok(Ok(results)) => results,
         Ok(Err(error)) => return failed(to_wire::group(error)),
         Err(unavailable) => return failed(to_wire::unavailable(unavailable)),
@@ -43,6 +43,7 @@ pub async fn handle(cx: &Context, version: i16, request: LeaveGroupRequest) -> L
         let error_code = results.first().map_or(0, code_of);
         return LeaveGroupResponse { error_code, ..LeaveGroupResponse::default() };
     }
+
     let members = members.into_iter().zip(&results).map(|(one, result)| ResponseMember {
         member_id: one.member_id,
         group_instance_id: one.group_instance_id,

@@ -19,6 +19,7 @@ pub async fn handle(cx: &Context, version: i16, request: SyncGroupRequest) -> Sy
     if let Err(code) = cx.may(AclOperation::Read, AclResource::Group(&request.group_id)) {
         return SyncGroupResponse { error_code: code.code(), ..SyncGroupResponse::default() };
     }
+
     let assignments = request.assignments.into_iter();
     let sync = Sync {
         whom: member_identity(

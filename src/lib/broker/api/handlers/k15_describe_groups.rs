@@ -32,11 +32,13 @@ pub async fn handle(
             });
             continue;
         }
+
         let operations = if request.include_authorized_operations {
             cx.operations(AclResource::Group(&group_id))
         } else {
             OPERATIONS_OMITTED
         };
+
         let describe = |groups: &Groups| {
             groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some())
         };

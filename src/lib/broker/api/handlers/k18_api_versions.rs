@@ -26,6 +26,7 @@ pub async fn handle(
             ..ApiVersionsResponse::default()
         };
     }
+
     // Some clients that wrap librdkafka have their own name, and mention it only in their version.
     let is_librdkafka =
         |text: &String| text.contains("rdkafka") || text.starts_with("confluent-kafka");

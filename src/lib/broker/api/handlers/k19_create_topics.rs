@@ -74,6 +74,7 @@ pub async fn handle(
             .map(|name| failed(name, to_wire::control(&error).code(), error.to_string()))
             .collect(),
     };
+
     let code = ErrorCode::TopicAuthorizationFailed;
     topics.extend(
         denied.into_iter().map(|topic| failed(topic.name, code.code(), NOT_AUTHORIZED.to_owned())),

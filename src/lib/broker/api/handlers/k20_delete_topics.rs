@@ -43,14 +43,16 @@ pub async fn handle(
             }),
         }
     }
+
     let image = cx.node.image();
-    keys.retain(|key| match may_delete(cx, &image, key) {
-        Ok(()) => true,
-        Err(refused) => {
-            responses.push(refused);
-            false
+    let mut authorized = Vec::with_capacity(keys.len());
+    for key in keys {
+        match may_delete(cx, &image, &key) {
+            Ok(()) => authorized.push(key),
+            Err(refused) => responses.push(refused),
         }
-    });
+    }
+
     let count = |key: &TopicKey| {
         let topic = match key {
             TopicKey::Name(name) => image.topic(name),
@@ -59,18 +61,14 @@ pub async fn handle(
         topic.map_or(0, |topic| topic.partitions.len())
     };
     let Mutations { allowed: keys, refused, mut charge } =
-        cx.node.quotas.mutate(cx, keys, version >= QUOTA_ERROR_FROM, count);
+        cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
     responses.extend(
         refused
             .into_iter()
             .map(|key| failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())),
     );
-    match cx
-        .node
-        .controller_client
-        .control(Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside })
-        .await
-    {
+    let command = Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside };
+    match cx.node.controller_client.control(command).await {
         Ok(Reply::Deleted(deleted)) => {
             charge.keep(
                 cx,
@@ -106,6 +104,7 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
     if cx.has_right(AclOperation::Delete, AclResource::Cluster) {
         return Ok(());
     }
+
     let name = match key {
         TopicKey::Name(name) => name.as_str(),
         TopicKey::Id(id) => match image.topic_by_id(*id) {
@@ -116,6 +115,7 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
             None => return Err(unknown(key, &ControllerError::UnknownTopicId { id: *id })),
         },
     };
+
     let denied = |code| failed(key.clone(), code, NOT_AUTHORIZED.to_owned());
     match (
         key,

@@ -45,17 +45,22 @@ pub async fn handle(
         let known = authorized
             .and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
         // As in Kafka, only the last offset for a partition applies.
-        let partitions = merged(
+        let distinct = merged(
             topic.partitions,
             |requested| requested.partition_index,
             |first, repeat| *first = repeat,
-        )
-        .map(|requested| {
-            let deleted = known.and_then(|topic| delete(cx, topic, &requested));
-            (requested.partition_index, deleted)
-        });
-        started.push((topic.name, partitions.collect::<Vec<_>>()));
+        );
+        let mut partitions = Vec::with_capacity(distinct.len());
+        for requested in distinct {
+            let deleted = match known {
+                Ok(topic) => delete(cx, topic, &requested),
+                Err(code) => Err(code),
+            };
+            partitions.push((requested.partition_index, deleted));
+        }
+        started.push((topic.name, partitions));
     }
+
     let is_any =
         started.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
     let checkpointed = if is_any { checkpoint(cx).await } else { Ok(()) };
@@ -119,6 +124,7 @@ fn delete(
     if topic.name.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }
+
     let not_here =
         || cx.node.metadata.missing_replica_error(Some(topic), requested.partition_index);
     let partition = topic.partition(requested.partition_index).ok_or_else(not_here)?;
@@ -129,6 +135,7 @@ fn delete(
     if is_compact_only.ok_or_else(not_here)? {
         return Err(ErrorCode::PolicyViolation);
     }
+
     let before = match requested.offset {
         HIGH_WATERMARK => None,
         offset => Some(Offset::new(offset).ok_or(ErrorCode::OffsetOutOfRange)?),

@@ -74,18 +74,14 @@ async fn transactional(
         // cluster's data was reset.
         let _ = cx.node.controller_client.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
     }
+
     let id = Arc::from(transactional_id);
     let mut fresh_id = None;
     loop {
         let init =
             InitParams { timeout_ms: request.transaction_timeout_ms, known, fresh: fresh_id };
-        match cx
-            .node
-            .txn_service
-            .submit(&id, TxnRequest::Init(init))
-            .await
-            .map_err(to_wire::unavailable)?
-        {
+        let reply = cx.node.txn_service.submit(&id, TxnRequest::Init(init)).await;
+        match reply.map_err(to_wire::unavailable)? {
             Ok(TxnResponse::Producer(producer)) => {
                 return Ok((producer.id.get(), producer.epoch.get()));
             }

@@ -26,6 +26,7 @@ pub async fn handle(
         } else {
             cx.may(AclOperation::Describe, AclResource::Topic(&topic.topic))
         };
+
         let known = table.topic(&topic.topic);
         let partitions = topic.partitions.iter().map(|requested| {
             let none = ResponsePartition {

@@ -39,6 +39,7 @@ pub async fn handle(
         }
         return handle_batch(cx, request.transactions).await;
     }
+
     let one = RequestTransaction {
         transactional_id: request.v3_and_below_transactional_id,
         producer_id: request.v3_and_below_producer_id,
@@ -70,10 +71,12 @@ pub async fn handle(
 fn denied(cx: &Context, transaction: &RequestTransaction) -> Option<Vec<ErrorCode>> {
     let of_id =
         cx.may(AclOperation::Write, AclResource::Transaction(&transaction.transactional_id));
-    let of_topic = |name: &str| match TopicName::new(name).is_ok_and(|name| name.is_internal()) {
+    let of_topic = |name: &str| {
         // Only coordinators write to internal topics, whatever the ACLs say.
-        true => Err(ErrorCode::TopicAuthorizationFailed),
-        false => cx.may(AclOperation::Write, AclResource::Topic(name)),
+        if TopicName::new(name).is_ok_and(|name| name.is_internal()) {
+            return Err(ErrorCode::TopicAuthorizationFailed);
+        }
+        cx.may(AclOperation::Write, AclResource::Topic(name))
     };
     let code = |topic: &RequestTopic| of_id.and_then(|()| of_topic(&topic.name)).err();
     let codes: Vec<(Option<ErrorCode>, usize)> =
@@ -101,13 +104,11 @@ async fn handle_batch(
             transactions.by_ref().take(limits::TRANSACTIONS_AT_ONCE_MAX).enumerate()
         {
             let cx = cx.clone();
-            match is_single {
-                true => {
-                    response.results_by_transaction.push(handle_transaction(&cx, transaction).await)
-                }
-                false => drop(
-                    tasks.spawn(async move { (nth, handle_transaction(&cx, transaction).await) }),
-                ),
+            if is_single {
+                let result = handle_transaction(&cx, transaction).await;
+                response.results_by_transaction.push(result);
+            } else {
+                tasks.spawn(async move { (nth, handle_transaction(&cx, transaction).await) });
             }
         }
         if tasks.is_empty() {
@@ -140,33 +141,37 @@ async fn add_partitions(
     if transaction.transactional_id.is_empty() {
         return all(ErrorCode::InvalidRequest);
     }
+
     let known: Vec<TopicPartition> = named.iter().flatten().cloned().collect();
     if known.len() < named.len() && !transaction.verify_only {
         // All or nothing: if one partition is unknown, none is added.
-        let code = |tp: &Option<TopicPartition>| match tp.is_some() {
-            true => ErrorCode::OperationNotAttempted,
-            false => ErrorCode::UnknownTopicOrPartition,
+        let code = |tp: &Option<TopicPartition>| match tp {
+            Some(_) => ErrorCode::OperationNotAttempted,
+            None => ErrorCode::UnknownTopicOrPartition,
         };
         return named.iter().map(code).collect();
     }
+
     let producer = match producer_of(transaction.producer_id, transaction.producer_epoch) {
         Ok(producer) => producer,
         Err(error) => return all(to_wire::transaction(error)),
     };
     let id = transaction.transactional_id.as_str().into();
     if transaction.verify_only {
-        let mut codes = cx
-            .node
-            .txn_service
-            .add_or_verify_locally(InTxn::Verify, &id, producer, &known)
-            .await
-            .into_iter();
-        let code = |tp: &Option<TopicPartition>| match tp.is_some() {
-            true => codes.next().and_then(Result::err).unwrap_or(ErrorCode::None),
-            false => ErrorCode::UnknownTopicOrPartition,
-        };
-        return named.iter().map(code).collect();
+        let verified =
+            cx.node.txn_service.add_or_verify_locally(InTxn::Verify, &id, producer, &known).await;
+        let mut verified = verified.into_iter();
+        let mut codes = Vec::with_capacity(named.len());
+        for tp in &named {
+            let code = match tp {
+                Some(_) => verified.next().and_then(Result::err).unwrap_or(ErrorCode::None),
+                None => ErrorCode::UnknownTopicOrPartition,
+            };
+            codes.push(code);
+        }
+        return codes;
     }
+
     let add = TxnRequest::Add { producer, partitions: known.into_iter().collect(), protocol };
     match cx.node.txn_service.submit(&id, add).await {
         Ok(Ok(TxnResponse::Added | TxnResponse::Producer(_) | TxnResponse::Verified(_))) => {
@@ -180,14 +185,15 @@ async fn add_partitions(
 /// Pairs each partition with its error code, in request order.
 fn results(topics: Vec<RequestTopic>, codes: Vec<ErrorCode>) -> Vec<ResponseTopicResult> {
     let mut codes = codes.into_iter();
-    let of_topic = |topic: RequestTopic| {
+    let mut results = Vec::with_capacity(topics.len());
+    for topic in topics {
         let result = |(partition_index, code): (i32, ErrorCode)| ResponseResultsByPartition {
             partition_index,
             partition_error_code: code.code(),
         };
         let results_by_partition =
             topic.partitions.into_iter().zip(codes.by_ref()).map(result).collect();
-        ResponseTopicResult { name: topic.name, results_by_partition }
-    };
-    topics.into_iter().map(of_topic).collect()
+        results.push(ResponseTopicResult { name: topic.name, results_by_partition });
+    }
+    results
 }

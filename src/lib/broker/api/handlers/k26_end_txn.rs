@@ -50,13 +50,8 @@ async fn end(
             // The producer's epochs are exhausted: the markers use the last one, so it needs a new
             // id.
             Err(TxnError::ProducerIdNeeded) => {
-                fresh = Some(
-                    cx.node
-                        .controller_client
-                        .next_producer_id(&cx.node.producer_ids)
-                        .await
-                        .map_err(|error| to_wire::no_producer_id(&error))?,
-                );
+                let id = cx.node.controller_client.next_producer_id(&cx.node.producer_ids).await;
+                fresh = Some(id.map_err(|error| to_wire::no_producer_id(&error))?);
             }
             Err(error) => return Err(to_wire::transaction(error)),
             Ok(other @ (TxnResponse::Added | TxnResponse::Verified(_))) => {

@@ -39,7 +39,7 @@ pub async fn handle(
     for (at, requested) in request.topics.iter().enumerate() {
         let denied = request_denied
             .or_else(|| cx.may(AclOperation::Read, AclResource::Topic(&requested.name)).err());
-        let topic = table.topic(&requested.name).filter(|_| denied.is_none());
+        let topic = if denied.is_none() { table.topic(&requested.name) } else { None };
         let unknown = denied.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for (nth, partition) in requested.partitions.iter().enumerate() {
@@ -59,6 +59,7 @@ pub async fn handle(
         }
         topics.push(ResponseTopic { name: requested.name.clone(), partitions });
     }
+
     if !offsets.is_empty() {
         let codes = stage(cx, version, &request, offsets, &mut positions)
             .await
@@ -106,6 +107,7 @@ async fn stage(
             ErrorCode::CoordinatorNotAvailable,
         )
     })?;
+
     let commit = CommitOffsets {
         whom: member_identity(
             &request.group_id,
@@ -119,10 +121,7 @@ async fn stage(
         offsets,
     };
     let event = |ticket| commit_event(&cx.node, ticket, commit, positions);
-    commit_codes(
-        cx.node
-            .group_service
-            .submit_in_transaction(&request.group_id, (producer, proof), event)
-            .await,
-    )
+    let groups = &cx.node.group_service;
+    let reply = groups.submit_in_transaction(&request.group_id, (producer, proof), event).await;
+    commit_codes(reply)
 }

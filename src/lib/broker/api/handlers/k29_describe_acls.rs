@@ -29,6 +29,7 @@ pub async fn handle(
     if cx.node.authorizer.is_none() {
         return failed(ErrorCode::SecurityDisabled, NO_AUTHORIZER.to_owned());
     }
+
     let requested = RequestFilter {
         resource_type_filter: request.resource_type_filter,
         resource_name_filter: request.resource_name_filter,
@@ -67,6 +68,7 @@ pub async fn handle(
             }),
         }
     }
+
     DescribeAclsResponse {
         error_message: Some(String::new()),
         resources,

@@ -37,21 +37,25 @@ pub async fn handle(node: &Node, request: MaintainLogsRequest) -> MaintainLogsRe
 }
 
 async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Partition>>, String> {
-    if !node
-        .metadata
-        .wait_for(request.metadata_index.unsigned_abs(), Instant::now() + CATCH_UP_TIMEOUT)
-        .await
-    {
+    let index = request.metadata_index.unsigned_abs();
+    let is_current = node.metadata.wait_for(index, Instant::now() + CATCH_UP_TIMEOUT).await;
+    if !is_current {
         return Err("its metadata is out of date".to_owned());
     }
+
     let table = node.partitions.table();
     if request.action == CHECKPOINT {
-        let checkpoint = move || table.partitions().for_each(|replica| replica.checkpoint());
+        let checkpoint = move || {
+            for replica in table.partitions() {
+                replica.checkpoint();
+            }
+        };
         let supervisor = node.tasks.supervisor();
         supervisor.spawn_blocking("a checkpoint", checkpoint).await;
         node.partitions.checkpoint_offsets().await;
         return Ok(Vec::new());
     }
+
     let find = |requested: &RequestPartition| {
         let replica =
             table.topic(&request.topic).and_then(|topic| topic.partition(requested.index));
@@ -69,6 +73,7 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
             .filter_map(|requested| find(requested).ok())
             .collect());
     }
+
     let replicas = request.partitions.iter().map(find).collect::<Result<Vec<_>, _>>()?;
     for (replica, requested) in replicas.iter().zip(&request.partitions) {
         let has_start = || {
@@ -80,6 +85,7 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
         .await?;
         run_blocking(node, replica, Partition::roll).await?;
     }
+
     let marker_deadline = Instant::now() + MARKER_TIMEOUT;
     for replica in &replicas {
         // A producer may have appended more records before the roll.
@@ -95,6 +101,7 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
             run_blocking(node, replica, Partition::expire).await?;
         }
     }
+
     if request.action == COMPACT {
         for replica in &replicas {
             remove_blocked_tombstones(node, replica).await?;
@@ -159,13 +166,13 @@ async fn catch_up(
     replica: &Partition,
     condition: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), String> {
-    match wait_until(Instant::now() + CATCH_UP_TIMEOUT, condition).await {
-        true => Ok(()),
-        false => Err(format!(
-            "the replicas of {} did not catch up with each other within {CATCH_UP_TIMEOUT:?}",
-            replica.tp()
-        )),
+    if wait_until(Instant::now() + CATCH_UP_TIMEOUT, condition).await {
+        return Ok(());
     }
+    Err(format!(
+        "the replicas of {} did not catch up with each other within {CATCH_UP_TIMEOUT:?}",
+        replica.tp()
+    ))
 }
 
 async fn wait_until(deadline: Instant, condition: &(dyn Fn() -> bool + Sync)) -> bool {

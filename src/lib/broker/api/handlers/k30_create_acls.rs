@@ -32,6 +32,7 @@ pub async fn handle(cx: &Context, _version: i16, request: CreateAclsRequest) -> 
     } else {
         cx.node.controller_client.control(Command::CreateAcls(acls)).await.err()
     };
+
     let result = |acl: Result<_, (ErrorCode, String)>| {
         let done = acl.and_then(|_| {
             failed

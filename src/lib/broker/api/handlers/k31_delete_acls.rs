@@ -30,18 +30,30 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> 
     let requested: Vec<Result<_, _>> = requested.collect();
     let filters: Vec<_> =
         requested.iter().filter_map(|filter| filter.as_ref().ok()).cloned().collect();
-    let deleted = match cx.node.controller_client.control(Command::DeleteAcls(filters)).await {
-        Ok(Reply::AclsDeleted(deleted)) => Ok(deleted),
+    let mut deleted = match cx.node.controller_client.control(Command::DeleteAcls(filters)).await {
+        Ok(Reply::AclsDeleted(deleted)) => Ok(deleted.into_iter()),
         Ok(other) => unreachable!("unexpected reply to DeleteAcls: {other:?}"),
         Err(error) => Err((to_wire::control(&error), error.to_string())),
     };
-    let (mut deleted, failed) =
-        deleted.map_or_else(|error| (Vec::new(), Some(error)), |deleted| (deleted, None));
-    let mut deleted = deleted.drain(..).map(|removed| {
-        removed.map_err(|rejection| (to_wire::refusal(&rejection), rejection.to_string()))
-    });
-    let mut next = || failed.clone().map_or_else(|| deleted.next().unwrap_or(Ok(Vec::new())), Err);
-    let result = |filter: Result<_, (ErrorCode, String)>| match filter.and_then(|_| next()) {
+
+    // The controller returns one result for each valid filter, in order.
+    let mut filter_results = Vec::with_capacity(requested.len());
+    for filter in requested {
+        let outcome = match (filter, &mut deleted) {
+            (Err(invalid), _) => Err(invalid),
+            (Ok(_), Err(failure)) => Err(failure.clone()),
+            (Ok(_), Ok(deleted)) => {
+                let removed = deleted.next().unwrap_or(Ok(Vec::new()));
+                removed.map_err(|rejection| (to_wire::refusal(&rejection), rejection.to_string()))
+            }
+        };
+        filter_results.push(filter_result(outcome));
+    }
+    DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() }
+}
+
+fn filter_result(outcome: Result<Vec<Acl>, (ErrorCode, String)>) -> ResponseFilterResult {
+    match outcome {
         Ok(removed) => ResponseFilterResult {
             matching_acls: removed.into_iter().map(matching).collect(),
             ..ResponseFilterResult::default()
@@ -51,10 +63,6 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> 
             error_message: Some(text),
             ..ResponseFilterResult::default()
         },
-    };
-    DeleteAclsResponse {
-        filter_results: requested.into_iter().map(result).collect(),
-        ..DeleteAclsResponse::default()
     }
 }
 

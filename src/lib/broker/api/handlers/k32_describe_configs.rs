@@ -42,9 +42,11 @@ pub async fn handle(
         |resource| (resource.resource_type, resource.resource_name.clone()),
         merge_keys,
     );
+
     // Topics need no limit, because only existing ones have configs. Any name is a valid group.
     let mut others_count = 0;
-    let results = requested.map(|resource| {
+    let mut results = Vec::with_capacity(requested.len());
+    for resource in requested {
         let RequestResource { resource_type, resource_name, configuration_keys } = resource;
         others_count += usize::from(resource_type != kind::TOPIC);
         let allowed = if resource_type == kind::TOPIC || others_count <= DESCRIBED_RESOURCES_MAX {
@@ -57,15 +59,22 @@ pub async fn handle(
                 ),
             ))
         };
+
         let described =
             allowed.and_then(|()| describe(cx, &image, resource_type, &resource_name, options));
         let (error_code, error_message, configs) = match described {
             Ok(configs) => (0, None, filter_keys(configs, configuration_keys)),
             Err((code, text)) => (code.code(), Some(text), Vec::new()),
         };
-        ResponseResult { error_code, error_message, resource_type, resource_name, configs }
-    });
-    DescribeConfigsResponse { results: results.collect(), ..DescribeConfigsResponse::default() }
+        results.push(ResponseResult {
+            error_code,
+            error_message,
+            resource_type,
+            resource_name,
+            configs,
+        });
+    }
+    DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() }
 }
 
 fn merge_keys(first: &mut RequestResource, repeat: RequestResource) {
@@ -146,12 +155,12 @@ fn describe(
 }
 
 fn to_response(entry: Entry, options: DescribeOptions) -> ResponseConfig {
-    let synonyms =
-        entry.synonyms.into_iter().filter(|_| options.synonyms).map(|setting| ResponseSynonym {
-            name: setting.name.to_owned(),
-            value: setting.value,
-            source: source_number(setting.source),
-        });
+    let settings = if options.synonyms { entry.synonyms } else { Vec::new() };
+    let synonyms = settings.into_iter().map(|setting| ResponseSynonym {
+        name: setting.name.to_owned(),
+        value: setting.value,
+        source: source_number(setting.source),
+    });
     ResponseConfig {
         name: entry.key.name.to_owned(),
         value: entry.value,

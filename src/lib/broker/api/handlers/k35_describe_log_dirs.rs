@@ -29,6 +29,7 @@ pub async fn handle(
             ..DescribeLogDirsResponse::default()
         };
     }
+
     let table = cx.node.partitions.table();
     let requested = request.topics.as_ref().map(|topics| {
         let possible = topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_LEN_MAX);
@@ -36,6 +37,7 @@ pub async fn handle(
             .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
         each.collect::<BTreeSet<_>>()
     });
+
     let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
     for partition in table.partitions() {
         let name = partition.tp().topic.as_str();
@@ -52,6 +54,7 @@ pub async fn handle(
         };
         topics.entry(name.to_owned()).or_default().push(row);
     }
+
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.order_by_key(|partition| partition.partition_index);
         ResponseTopic { name, partitions }

@@ -84,6 +84,7 @@ pub async fn handle(
             .map(|name| failed(name, to_wire::control(&error), error.to_string()))
             .collect(),
     };
+
     let rejection = |topic: RequestTopic| {
         failed(topic.name, ErrorCode::TopicAuthorizationFailed, NOT_AUTHORIZED.to_owned())
     };

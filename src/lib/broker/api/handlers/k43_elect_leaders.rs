@@ -29,6 +29,7 @@ pub async fn handle(
         replica_election_results: rejected(topics, code),
         ..ElectLeadersResponse::default()
     };
+
     let named_count: usize =
         request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
     let within_limit =
@@ -41,11 +42,14 @@ pub async fn handle(
             .iter_mut()
             .flat_map(|row| &mut row.partition_result)
             .next();
-        if let Some(first) = first.filter(|_| within_limit == Err(code)) {
+        if within_limit == Err(code)
+            && let Some(first) = first
+        {
             first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
         }
         return response;
     }
+
     let requested = request.topic_partitions.clone().unwrap_or_default();
     let election = match request.election_type {
         PREFERRED => Election::Preferred,
@@ -53,7 +57,8 @@ pub async fn handle(
         _ => return failed(requested, ErrorCode::InvalidRequest),
     };
     let mut results = Vec::new();
-    let named = request.topic_partitions.map(|topics| {
+    let mut named = None;
+    if let Some(topics) = request.topic_partitions {
         // The command has a copy of the name for each partition, so names that are too long for a
         // topic are rejected here.
         let (topics, unknown): (Vec<_>, Vec<_>) =
@@ -62,8 +67,9 @@ pub async fn handle(
         let pairs = topics.into_iter().flat_map(|row| {
             row.partitions.into_iter().map(move |partition| (row.topic.clone(), partition))
         });
-        pairs.collect()
-    });
+        named = Some(pairs.collect());
+    }
+
     let reply = match election {
         Election::Preferred => {
             cx.node

@@ -25,20 +25,16 @@ pub async fn handle(
     if let Err(code) = cx.may(AclOperation::Alter, AclResource::Cluster) {
         return AlterPartitionReassignmentsResponse { error_code: code.code(), ..response };
     }
-    let decided = match request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
-        <= NAMED_PARTITIONS_MAX
-    {
-        true => {
-            cx.node
-                .controller_client
-                .control(Command::Reassign {
-                    partitions: reassignments(&request.topics),
-                    replication_may_change,
-                })
-                .await
-        }
-        false => Err(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.into()),
+
+    let named_count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
+    let decided = if named_count <= NAMED_PARTITIONS_MAX {
+        let partitions = reassignments(&request.topics);
+        let command = Command::Reassign { partitions, replication_may_change };
+        cx.node.controller_client.control(command).await
+    } else {
+        Err(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.into())
     };
+
     match decided {
         Ok(Reply::Reassigned(rows)) => AlterPartitionReassignmentsResponse {
             responses: topic_results(cx, request.topics, rows),
@@ -74,7 +70,8 @@ fn topic_results(
     rows: Vec<((String, i32), Result<Reassigned, ControllerError>)>,
 ) -> Vec<ResponseTopic> {
     let mut rows = rows.into_iter();
-    let topics = topics.into_iter().map(|topic| {
+    let mut results = Vec::with_capacity(topics.len());
+    for topic in topics {
         let partitions =
             rows.by_ref().take(topic.partitions.len()).map(|((_, partition_index), outcome)| {
                 match outcome {
@@ -91,7 +88,7 @@ fn topic_results(
                     },
                 }
             });
-        ResponseTopic { partitions: partitions.collect(), name: topic.name }
-    });
-    topics.collect()
+        results.push(ResponseTopic { partitions: partitions.collect(), name: topic.name });
+    }
+    results
 }

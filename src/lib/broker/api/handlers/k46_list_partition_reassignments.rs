@@ -25,6 +25,7 @@ pub async fn handle(
             ..ListPartitionReassignmentsResponse::default()
         };
     }
+
     let image = cx.node.image();
     let requested = request.topics.as_ref().map(|topics| {
         let possible = topics.iter().filter(|topic| topic.name.len() <= TOPIC_NAME_LEN_MAX);
@@ -33,6 +34,7 @@ pub async fn handle(
         });
         each.collect::<BTreeSet<_>>()
     });
+
     let mut topics: Vec<ResponseTopic> = Vec::new();
     for (topic, index, partition) in image.reassignments() {
         let name = topic.name.as_str();

@@ -21,13 +21,14 @@ pub async fn handle(
     if let Err(code) = cx.may(AclOperation::Delete, AclResource::Group(&request.group_id)) {
         return failed(code);
     }
+
     let table = cx.node.partitions.table();
     let mut topics = Vec::new();
     let mut targets = Vec::new();
     let mut positions = Vec::new();
     for (at, requested) in request.topics.into_iter().enumerate() {
         let denied = cx.may(AclOperation::Read, AclResource::Topic(&requested.name)).err();
-        let topic = table.topic(&requested.name).filter(|_| denied.is_none());
+        let topic = if denied.is_none() { table.topic(&requested.name) } else { None };
         let unknown = denied.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
         for (nth, partition) in requested.partitions.into_iter().enumerate() {
@@ -40,12 +41,10 @@ pub async fn handle(
         }
         topics.push(ResponseTopic { name: requested.name, partitions });
     }
+
     let group = request.group_id;
-    let results = match submit!(cx, &group, DeleteOffsets, |ticket| Event::DeleteOffsets(
-        ticket,
-        group.as_str().into(),
-        targets
-    )) {
+    let event = |ticket| Event::DeleteOffsets(ticket, group.as_str().into(), targets);
+    let results = match submit!(cx, &group, DeleteOffsets, event) {
         Ok(Ok(results)) => results,
         Ok(Err(error)) => return failed(to_wire::group(error)),
         Err(unavailable) => return failed(to_wire::unavailable(unavailable)),

@@ -42,6 +42,7 @@ pub async fn handle(
             };
         }
     };
+
     let image = cx.node.image();
     let matching =
         image.access().quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict));
@@ -101,6 +102,7 @@ fn filter(components: &[RequestComponent]) -> Result<BTreeMap<&str, Match>, (Err
             ));
         }
     }
+
     if filter.contains_key("ip") && filter.len() > 1 {
         return invalid(
             "Invalid entity filter component combination: ip cannot be combined with other entity \

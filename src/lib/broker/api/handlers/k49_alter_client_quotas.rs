@@ -30,6 +30,7 @@ pub async fn handle(
         |(change, _), _| *change = Err("Duplicate quota entity.".to_owned()),
     );
     let (read, entries): (Vec<_>, Vec<_>) = distinct.unzip();
+
     let changes = read.iter().filter_map(|change| change.as_ref().ok()).cloned().collect();
     let failed = match denied {
         Some(code) => Some((code, NOT_AUTHORIZED.to_owned())),
@@ -42,6 +43,7 @@ pub async fn handle(
             altered.err().map(|error| (to_wire::control(&error), error.to_string()))
         }
     };
+
     let entries = entries.into_iter().zip(read).map(|(entry, change)| {
         let failure = match change {
             Err(error) if denied.is_none() => Some((ErrorCode::InvalidRequest, error)),
@@ -73,8 +75,8 @@ fn entity_of(entry: &RequestEntry) -> Vec<(String, Option<String>)> {
 }
 
 fn checked_change(entry: &RequestEntry) -> Result<QuotaChange, String> {
-    let mut keys = BTreeSet::new();
-    if !entry.ops.iter().all(|op| keys.insert(&op.key)) {
+    let keys: BTreeSet<_> = entry.ops.iter().map(|op| &op.key).collect();
+    if keys.len() < entry.ops.len() {
         return Err("Duplicate quota key.".to_owned());
     }
     change(entry).map_err(|error| error.to_string())
@@ -86,13 +88,14 @@ fn change(entry: &RequestEntry) -> Result<QuotaChange, QuotaError> {
     )?;
     let mut limits = Vec::new();
     for op in &entry.ops {
-        match op.remove {
+        if op.remove {
             // Removing an unknown key does nothing.
-            true => limits.extend(QuotaKey::of_name(&op.key).map(|key| (key, None))),
-            false => {
-                let (key, quota) = Quota::read(&entity, &op.key, op.value)?;
-                limits.push((key, Some(quota)));
+            if let Some(key) = QuotaKey::of_name(&op.key) {
+                limits.push((key, None));
             }
+        } else {
+            let (key, quota) = Quota::read(&entity, &op.key, op.value)?;
+            limits.push((key, Some(quota)));
         }
     }
     Ok(QuotaChange { entity, limits })

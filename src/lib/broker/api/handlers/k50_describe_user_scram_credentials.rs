@@ -1,6 +1,6 @@
 //! Key 50, DescribeUserScramCredentials (KIP-554).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::access::{AclOperation, Credential, Mechanism};
 use crate::broker::api::authorization::AclResource;
@@ -29,32 +29,32 @@ pub async fn handle(
     let known = &image.access().credentials;
     let named: Vec<String> =
         request.users.unwrap_or_default().into_iter().map(|user| user.name).collect();
-    let results = match named.is_empty() {
-        true => known.iter().map(|(user, credentials)| found(user, credentials)).collect(),
-        false => {
-            let mut counts = BTreeMap::<&String, usize>::new();
-            named.iter().for_each(|user| *counts.entry(user).or_default() += 1);
-            let mut reported = BTreeSet::new();
-            let once = named.iter().filter(|user| reported.insert(*user));
-            let describe = |user: &String| match (counts.get(user), known.get(user)) {
-                (Some(1), Some(credentials)) => found(user, credentials),
-                (Some(1), None) => {
-                    let text = format!(
-                        "Attempt to describe a user credential that does not exist: {user}"
-                    );
-                    failed(user, ErrorCode::ResourceNotFound, text)
-                }
-                (_, _) => {
-                    let text = format!(
-                        "Cannot describe SCRAM credentials for the same user twice in a single \
-                         request: {user}"
-                    );
-                    failed(user, ErrorCode::DuplicateResource, text)
-                }
-            };
-            once.map(describe).collect()
-        }
-    };
+    let mut counts = BTreeMap::<&String, usize>::new();
+    for user in &named {
+        *counts.entry(user).or_default() += 1;
+    }
+
+    let mut results = Vec::new();
+    if named.is_empty() {
+        results.extend(known.iter().map(|(user, credentials)| found(user, credentials)));
+    }
+    for user in &named {
+        // A repeated user gets one result, at its first position.
+        let Some(count) = counts.remove(user) else { continue };
+        let result = if count > 1 {
+            let text = format!(
+                "Cannot describe SCRAM credentials for the same user twice in a single request: \
+                 {user}"
+            );
+            failed(user, ErrorCode::DuplicateResource, text)
+        } else if let Some(credentials) = known.get(user) {
+            found(user, credentials)
+        } else {
+            let text = format!("Attempt to describe a user credential that does not exist: {user}");
+            failed(user, ErrorCode::ResourceNotFound, text)
+        };
+        results.push(result);
+    }
     DescribeUserScramCredentialsResponse {
         results,
         ..DescribeUserScramCredentialsResponse::default()

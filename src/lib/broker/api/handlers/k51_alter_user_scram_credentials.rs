@@ -59,6 +59,7 @@ pub async fn handle(
             users.into_iter().map(|user| (user, Some(failure.clone()))).collect()
         }
     };
+
     let result = |(user, failure): (String, Option<(ErrorCode, String)>)| {
         let (error_code, error_message) =
             failure.map_or((0, None), |(code, text)| (code.code(), Some(text)));

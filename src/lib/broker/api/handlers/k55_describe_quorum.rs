@@ -31,6 +31,7 @@ pub async fn handle(
             ..DescribeQuorumResponse::default()
         };
     }
+
     let status = cx.node.quorum.status().await.ok().filter(|status| status.i_lead);
     let topics = request.topics.into_iter().map(|topic| {
         let is_metadata = topic.topic_name == "__cluster_metadata";

@@ -26,6 +26,7 @@ pub async fn handle(
             ..UpdateFeaturesResponse::default()
         };
     }
+
     if let Some(why) = request.feature_updates.iter().find_map(|update| validate(update).err()) {
         let error_code = ErrorCode::InvalidUpdateVersion.code();
         return UpdateFeaturesResponse {
@@ -34,6 +35,7 @@ pub async fn handle(
             ..UpdateFeaturesResponse::default()
         };
     }
+
     let result = |update: RequestFeatureUpdate| ResponseResult {
         feature: update.feature,
         ..ResponseResult::default()

@@ -32,6 +32,7 @@ pub async fn handle(
         }
         _ => return failed(ErrorCode::UnsupportedEndpointType, "Unsupported endpoint type"),
     }
+
     let image = cx.node.image();
     let listed = image.brokers().filter(|broker| !broker.fenced || request.include_fenced_brokers);
     let brokers = listed.filter_map(|broker| {

@@ -25,12 +25,14 @@ pub async fn handle(
     if let Err(code) = cx.may(AclOperation::Alter, AclResource::Cluster) {
         return failed(code, NOT_AUTHORIZED.to_owned());
     }
+
     let Some(broker) = BrokerId::new(request.broker_id) else {
         return failed(
             ErrorCode::BrokerIdNotRegistered,
             format!("Broker ID {} is not currently registered.", request.broker_id),
         );
     };
+
     match cx.node.controller_client.control(Command::UnregisterBroker { broker }).await {
         Ok(Reply::Broker(Ok(()))) => UnregisterBrokerResponse::default(),
         Ok(Reply::Broker(Err(ControllerError::NotRegistered { .. }))) if cx.is_sent_again() => {

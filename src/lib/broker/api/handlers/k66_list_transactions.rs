@@ -36,6 +36,7 @@ pub async fn handle(
             && (request.duration_filter < 0 || age(txn, now) >= request.duration_filter)
             && cx.has_right(AclOperation::Describe, AclResource::Transaction(id))
     };
+
     let mut transaction_states = Vec::new();
     let listed = cx.node.txn_service.read_transactions(|transactions| {
         let matching = transactions.list().filter(|(id, txn)| matches(id, txn));
@@ -46,6 +47,7 @@ pub async fn handle(
         }));
     });
     let listed = listed.await;
+
     if let Some(text) = request.transactional_id_pattern.filter(|text| !text.is_empty()) {
         // Any client can send a pattern, so it is compiled and matched on a thread pool.
         let matching = move || {
@@ -58,6 +60,7 @@ pub async fn handle(
         };
         transaction_states = matching;
     }
+
     match listed {
         Ok(()) => ListTransactionsResponse {
             unknown_state_filters,

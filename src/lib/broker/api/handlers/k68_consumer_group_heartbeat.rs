@@ -36,17 +36,14 @@ pub async fn handle(
             ..Default::default()
         };
     }
-    let may_see = |topic: &String| cx.may(AclOperation::Describe, AclResource::Topic(topic));
-    let subscribed = request.subscribed_topic_names.as_deref().unwrap_or_default();
-    if let Err(code) = cx
-        .may(AclOperation::Read, AclResource::Group(&request.group_id))
-        .and_then(|()| subscribed.iter().try_for_each(may_see))
-    {
+
+    if let Err(code) = authorize(cx, &request) {
         return ConsumerGroupHeartbeatResponse {
             error_code: code.code(),
             ..ConsumerGroupHeartbeatResponse::default()
         };
     }
+
     let group = request.group_id.clone();
     let epoch = request.member_epoch;
     let beat = Box::new(heartbeat(cx, version, request));
@@ -57,11 +54,20 @@ pub async fn handle(
         }
         Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
     };
+
     ConsumerGroupHeartbeatResponse {
         error_code: error.code(),
         error_message: Some(message),
         ..ConsumerGroupHeartbeatResponse::default()
     }
+}
+
+fn authorize(cx: &Context, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
+    cx.may(AclOperation::Read, AclResource::Group(&request.group_id))?;
+    for topic in request.subscribed_topic_names.iter().flatten() {
+        cx.may(AclOperation::Describe, AclResource::Topic(topic))?;
+    }
+    Ok(())
 }
 
 fn heartbeat(

@@ -41,6 +41,7 @@ pub async fn handle(
             ..ConsumerGroupDescribeResponse::default()
         };
     }
+
     let (nameless, named): (Vec<String>, Vec<String>) =
         request.group_ids.into_iter().partition(String::is_empty);
     let rejected = |group_id| ResponseGroup {
@@ -58,11 +59,13 @@ pub async fn handle(
             });
             continue;
         }
+
         let operations = if request.include_authorized_operations {
             cx.operations(AclResource::Group(&group_id))
         } else {
             OPERATIONS_OMITTED
         };
+
         let describe = |groups: &Groups| {
             groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some())
         };
@@ -82,9 +85,10 @@ pub async fn handle(
             }
             Ok(Err(is_classic)) => ResponseGroup {
                 error_code: to_wire::group(GroupError::GroupNotFound).code(),
-                error_message: Some(match is_classic {
-                    true => format!("Group {group_id} is not a consumer group."),
-                    false => format!("Group {group_id} not found."),
+                error_message: Some(if is_classic {
+                    format!("Group {group_id} is not a consumer group.")
+                } else {
+                    format!("Group {group_id} not found.")
                 }),
                 group_id,
                 ..ResponseGroup::default()

@@ -27,6 +27,7 @@ pub async fn handle(
             ..ListConfigResourcesResponse::default()
         };
     }
+
     let kinds = match request.resource_types {
         _ if version == 0 => vec![kind::CLIENT_METRICS],
         kinds if kinds.is_empty() => ALL.to_vec(),
@@ -38,6 +39,7 @@ pub async fn handle(
             ..ListConfigResourcesResponse::default()
         };
     }
+
     let image = cx.node.image();
     let nodes = || image.brokers().map(|broker| broker.id.to_string());
     let groups = || {
@@ -46,16 +48,17 @@ pub async fn handle(
             Resource::Topic(_) | Resource::Broker(_) | Resource::Cluster => None,
         })
     };
+
     let mut config_resources = Vec::new();
     for kind in ALL.into_iter().filter(|kind| kinds.contains(kind)) {
-        let mut list = |resource_name| {
-            config_resources.push(ResponseConfigResource { resource_name, resource_type: kind })
+        let names: Vec<String> = match kind {
+            kind::TOPIC => image.topics().map(|topic| topic.name.to_string()).collect(),
+            kind::BROKER | kind::BROKER_LOGGER => nodes().collect(),
+            kind::GROUP => groups().collect(),
+            _ => Vec::new(),
         };
-        match kind {
-            kind::TOPIC => image.topics().map(|topic| topic.name.to_string()).for_each(&mut list),
-            kind::BROKER | kind::BROKER_LOGGER => nodes().for_each(&mut list),
-            kind::GROUP => groups().for_each(&mut list),
-            _ => {}
+        for resource_name in names {
+            config_resources.push(ResponseConfigResource { resource_name, resource_type: kind });
         }
     }
     ListConfigResourcesResponse { config_resources, ..ListConfigResourcesResponse::default() }

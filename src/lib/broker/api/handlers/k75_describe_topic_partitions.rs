@@ -37,6 +37,7 @@ pub async fn handle(
             ..DescribeTopicPartitionsResponse::default()
         };
     }
+
     let image = cx.node.image();
     let limit_max = cx.node.settings().request_partitions_max;
     let mut left =
@@ -48,6 +49,7 @@ pub async fn handle(
         .map(|topic| topic.name.as_str())
         .filter(|name| *name >= from)
         .collect();
+
     // An empty list selects all topics.
     let may_describe = |name: &str| cx.may(AclOperation::Describe, AclResource::Topic(name));
     let requested: Box<dyn Iterator<Item = TopicLookup>> = if request.topics.is_empty() {
@@ -66,6 +68,7 @@ pub async fn handle(
                 .map_err(|code| (name, code))
         }))
     };
+
     let mut response = DescribeTopicPartitionsResponse::default();
     for topic in requested {
         let topic = match topic {
@@ -92,6 +95,7 @@ pub async fn handle(
             response.next_cursor = Some(cursor(topic, first));
             break;
         }
+
         let end = first.saturating_add(left).min(topic.partitions.len());
         left -= end.saturating_sub(first);
         let operations = cx.operations(AclResource::Topic(topic.name.as_str()));

@@ -31,11 +31,9 @@ async fn heartbeat(
 ) -> Result<ShareGroupHeartbeatResponse, Failure> {
     let group = request.group_id.clone();
     cx.may(AclOperation::Read, AclResource::Group(&group))?;
-    request
-        .subscribed_topic_names
-        .iter()
-        .flatten()
-        .try_for_each(|topic| cx.may(AclOperation::Describe, AclResource::Topic(topic)))?;
+    for topic in request.subscribed_topic_names.iter().flatten() {
+        cx.may(AclOperation::Describe, AclResource::Topic(topic))?;
+    }
     let heartbeat = Heartbeat { request, client_id: &cx.client_id, client_host: &cx.client_host };
     Ok(cx
         .node

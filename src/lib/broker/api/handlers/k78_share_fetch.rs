@@ -28,7 +28,7 @@ use crate::wire::api::k78_share_fetch::{
 use crate::wire::error::ErrorCode;
 
 use super::k01_fetch::response_records;
-use super::share::{Failure, Redirects, SessionRequest, by_topic, is_leadership_error};
+use super::share::{Failure, Redirects, SessionRequest, is_leadership_error};
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
@@ -46,10 +46,9 @@ pub fn begin(
     connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     let injected = std::mem::take(&mut connection.injected);
-    let (cx, connection) = (
-        cx.clone(),
-        connection.share_sessions.get_or_insert_with(|| cx.node.share_service.connect()).id,
-    );
+    let cx = cx.clone();
+    let sessions = connection.share_sessions.get_or_insert_with(|| cx.node.share_service.connect());
+    let connection = sessions.id;
     let failed = |failure: Failure| {
         ShareFetchResponse {
             error_code: failure.code(),
@@ -59,8 +58,8 @@ pub fn begin(
         .into()
     };
     Ok(Reply::Pending(Box::pin(async move {
-        Ok(responder
-            .encode(&cx, handle(&cx, connection, request, injected).await.unwrap_or_else(failed)))
+        let response = handle(&cx, connection, request, injected).await;
+        Ok(responder.encode(&cx, response.unwrap_or_else(failed)))
     })))
 }
 
@@ -94,17 +93,13 @@ async fn handle(
     };
     for (id, failure) in session.acknowledge(request.topics, request.is_renew_ack).await {
         let result = fetch.results.entry(id).or_default();
-        (result.acknowledge_error_code, result.acknowledge_error_message) =
-            (failure.code(), failure.message());
+        result.acknowledge_error_code = failure.code();
+        result.acknowledge_error_message = failure.message();
     }
+
     // A client must not receive records long after its authentication has expired.
-    fetch
-        .run(
-            u64::try_from(request.max_wait_ms)
-                .unwrap_or(0)
-                .min(settings.connections_reauth_ms_max.unwrap_or(u64::MAX)),
-        )
-        .await;
+    let session_ms = settings.connections_reauth_ms_max.unwrap_or(u64::MAX);
+    fetch.run(u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms)).await;
     Ok(fetch.into_response())
 }
 
@@ -115,6 +110,7 @@ fn session_update(
     if ![BATCH_OPTIMIZED, RECORD_LIMIT].contains(&request.share_acquire_mode) {
         return Err(ShareError::Invalid("unknown share acquire mode"));
     }
+
     if request.is_renew_ack
         && [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms]
             != [0; 4]
@@ -124,6 +120,7 @@ fn session_update(
              0",
         ));
     }
+
     let mut update = SessionUpdate {
         epoch: request.share_session_epoch,
         connection,
@@ -144,6 +141,7 @@ fn session_update(
             topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index)),
         );
     }
+
     for topic in &request.forgotten_topics_data {
         update.forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
     }
@@ -177,50 +175,62 @@ impl Fetch<'_> {
     async fn run(&mut self, wait_ms: u64) {
         let cx = self.session.cx;
         let waiter = Arc::<Waiter>::default();
-        let (mut partitions, began, mut watch) =
-            (self.enqueue(&waiter), cx.node.clock().tick(), None);
+        let mut partitions = self.enqueue(&waiter);
+        let began = cx.node.clock().tick();
+        let mut watch = None;
         loop {
             let now = cx.node.clock().tick();
             if self.is_full() || cx.node.quotas.has_read_too_much(cx, now) {
                 return;
             }
+
             let is_due = now >= began.plus_ms(wait_ms);
             let may_acquire = is_due || self.has_min_bytes(&partitions, now);
             let mut attempt = Attempt::default();
             // Waiting fetches are served in order of arrival, so that a slow stream of records is
             // spread over the members.
-            partitions.retain(|(id, queued)| {
-                let result = self.attempt(
-                    *id,
-                    &queued.leader,
-                    may_acquire && (is_due || queued.is_first()),
-                    &mut attempt,
-                );
-                result.map_err(|failure| self.fail(*id, failure)).is_ok()
-            });
+            let mut position = 0;
+            while let Some((id, queued)) = partitions.get(position) {
+                let is_turn = may_acquire && (is_due || queued.is_first());
+                match self.attempt(*id, &queued.leader, is_turn, &mut attempt) {
+                    Ok(()) => position += 1,
+                    Err(failure) => {
+                        self.fail(*id, failure);
+                        partitions.remove(position);
+                    }
+                }
+            }
+
             if self.is_urgent || !self.slices.is_empty() || partitions.is_empty() {
                 return;
             }
+
             if let Some(uncached) = attempt.uncached {
                 // If loading keeps failing, the last attempt reads the disk itself and reports the
                 // error.
-                spawn_blocking_isolated("a disk read", move || drop(uncached.load())).await;
+                spawn_blocking_isolated("a disk read", move || {
+                    let _ = uncached.load();
+                })
+                .await;
                 self.loads_count += 1;
                 continue;
             }
+
             let deadline =
                 began.plus_ms(if attempt.is_loading { wait_ms.max(LOAD_WAIT_MS) } else { wait_ms });
             if now >= deadline {
                 return;
             }
+
             if watch.is_none() {
                 // One more attempt follows, so that an append just before this is not missed.
                 let watch = &*watch.insert(waiter.watch(0));
-                partitions
-                    .iter()
-                    .for_each(|(_, queued)| queued.leader.partition.watch(Reader::Consumer, watch));
+                for (_, queued) in &partitions {
+                    queued.leader.partition.watch(Reader::Consumer, watch);
+                }
                 continue;
             }
+
             let wake_at = attempt.next_lock_expiry.map_or(deadline, |expiry| expiry.min(deadline));
             let _ =
                 tokio::time::timeout(Duration::from_millis(wake_at.ms_since(now)), waiter.woken())
@@ -232,15 +242,22 @@ impl Fetch<'_> {
 
     fn enqueue(&mut self, waiter: &Arc<Waiter>) -> Vec<(PartitionId, QueuedFetch)> {
         let ids = self.session.cx.node.share_service.sessions().fetch_order(&self.session.key);
-        let enqueue = |id| {
-            let leader = self.session.leader(id).map_err(|failure| self.fail(id, failure)).ok()?;
+        let mut partitions = Vec::new();
+        for id in ids {
+            let leader = match self.session.leader(id) {
+                Ok(leader) => leader,
+                Err(failure) => {
+                    self.fail(id, failure);
+                    continue;
+                }
+            };
             if self.session.added.contains(&id) {
                 self.results.entry(id).or_default();
                 leader.revalidate();
             }
-            Some((id, QueuedFetch::new(leader, waiter)))
-        };
-        ids.into_iter().filter_map(enqueue).collect()
+            partitions.push((id, QueuedFetch::new(leader, waiter)));
+        }
+        partitions
     }
 
     fn is_full(&self) -> bool {
@@ -265,9 +282,14 @@ impl Fetch<'_> {
             let Ok(span) = leader.partition.read_span(&params) else { return Some(self.bytes_min) };
             span.map(|span| if span.has_more { self.bytes_min } else { span.slice.bytes_len })
         };
-        self.bytes_min <= 1
-            || partitions.iter().filter_map(|(_, queued)| available(&queued.leader)).sum::<usize>()
-                >= self.bytes_min
+        if self.bytes_min <= 1 {
+            return true;
+        }
+        let mut bytes_len = 0;
+        for (_, queued) in partitions {
+            bytes_len += available(&queued.leader).unwrap_or(0);
+        }
+        bytes_len >= self.bytes_min
     }
 
     fn attempt(
@@ -280,11 +302,11 @@ impl Fetch<'_> {
         if self.is_full() || attempt.uncached.is_some() {
             return Ok(());
         }
+
         let node = &self.session.cx.node;
-        let (now, offsets) = (
-            node.clock().tick(),
-            leader.partition.marks(Some(leader.epoch)).map_err(|error| to_wire::read(&error))?,
-        );
+        let now = node.clock().tick();
+        let offsets =
+            leader.partition.marks(Some(leader.epoch)).map_err(|error| to_wire::read(&error))?;
         let outcome = leader.fetch(now, &self.session.config, |share| {
             share.archive(0..offsets.log_start.get());
             attempt.next_lock_expiry =
@@ -361,7 +383,8 @@ impl Fetch<'_> {
     fn fail(&mut self, id: PartitionId, failure: Failure) {
         self.is_urgent |= is_leadership_error(failure.0);
         let result = self.results.entry(id).or_default();
-        (result.error_code, result.error_message) = (failure.code(), failure.message());
+        result.error_code = failure.code();
+        result.error_message = failure.message();
         result.acquired_records.clear();
     }
 
@@ -379,14 +402,19 @@ impl Fetch<'_> {
                 }
             }
         }
-        let partitions = self.results.into_iter().map(|(id, result)| {
+
+        let mut topics = BTreeMap::<_, Vec<_>>::new();
+        for (id, result) in self.results {
             let current_leader =
                 redirects.add(cx, id, &[result.error_code, result.acknowledge_error_code]);
-            (id.0, ResponsePartition { partition_index: id.1, current_leader, ..result })
-        });
+            let result = ResponsePartition { partition_index: id.1, current_leader, ..result };
+            topics.entry(id.0).or_default().push(result);
+        }
+
         let response = ShareFetchResponse {
             acquisition_lock_timeout_ms: self.session.config.lock_ms.cast_signed(),
-            responses: by_topic(partitions)
+            responses: topics
+                .into_iter()
                 .map(|(topic_id, partitions)| ResponseTopic { topic_id, partitions })
                 .collect(),
             node_endpoints: redirects.endpoints(cx),

@@ -1,13 +1,15 @@
 //! Key 79, ShareAcknowledge: accepts, releases, rejects or renews acquired records, and may close
 //! the share session.
 
+use std::collections::BTreeMap;
+
 use crate::broker::api::context::Context;
 use crate::share::{OPEN_EPOCH, SessionUpdate, ShareError};
 use crate::wire::api::k79_share_acknowledge::{
     ResponsePartition, ResponseTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
 
-use super::share::{Failure, Redirects, SessionRequest, by_topic};
+use super::share::{Failure, Redirects, SessionRequest};
 
 pub async fn handle(
     cx: &Context,
@@ -36,25 +38,24 @@ async fn acknowledge(
         request.member_id.as_deref(),
         update,
     )?;
+    let results = session.acknowledge(request.topics, request.is_renew_ack).await;
+
     let mut redirects = Redirects::default();
-    let partitions =
-        session.acknowledge(request.topics, request.is_renew_ack).await.into_iter().map(
-            |(id, failure)| {
-                let current_leader = redirects.add(cx, id, &[failure.code()]);
-                (
-                    id.0,
-                    ResponsePartition {
-                        partition_index: id.1,
-                        error_code: failure.code(),
-                        error_message: failure.message(),
-                        current_leader,
-                    },
-                )
-            },
-        );
+    let mut topics = BTreeMap::<_, Vec<_>>::new();
+    for (id, failure) in results {
+        let current_leader = redirects.add(cx, id, &[failure.code()]);
+        let result = ResponsePartition {
+            partition_index: id.1,
+            error_code: failure.code(),
+            error_message: failure.message(),
+            current_leader,
+        };
+        topics.entry(id.0).or_default().push(result);
+    }
     Ok(ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms: session.config.lock_ms.cast_signed(),
-        responses: by_topic(partitions)
+        responses: topics
+            .into_iter()
             .map(|(topic_id, partitions)| ResponseTopic { topic_id, partitions })
             .collect(),
         node_endpoints: redirects.endpoints(cx),

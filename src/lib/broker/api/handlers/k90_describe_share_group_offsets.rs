@@ -49,6 +49,7 @@ async fn describe(
         .group_service
         .with_share_groups(id, |groups, _| Ok(groups.get(id).map(states_of).unwrap_or_default()))
         .await?;
+
     let image = cx.node.image();
     let topics = topics.unwrap_or_else(|| {
         let named = |(topic_id, partitions)| {
@@ -63,16 +64,18 @@ async fn describe(
         })
         .collect()
     });
+
     let requested: BTreeSet<TopicId> =
         topics.iter().filter_map(|topic| Some(image.topic(&topic.topic_name)?.id)).collect();
     states.retain(|(topic, _), _| requested.contains(topic));
     let lags = cx.node.share_service.lags(id, &states).await;
+
     let describe_topic = |RequestTopic { topic_name, partitions }| {
         let denied = cx.may(AclOperation::Describe, AclResource::Topic(&topic_name)).err();
-        let topic_id = image
-            .topic(&topic_name)
-            .filter(|_| denied.is_none())
-            .map_or(TopicId::ZERO, |topic| topic.id);
+        let topic_id = match image.topic(&topic_name) {
+            Some(topic) if denied.is_none() => topic.id,
+            Some(_) | None => TopicId::ZERO,
+        };
         let partitions = once(partitions, i32::clone).map(|index| {
             let stored = states.get(&(topic_id, index));
             ResponsePartition {
@@ -94,10 +97,9 @@ async fn describe(
 fn states_of(group: &ShareGroup) -> BTreeMap<PartitionId, StateValue> {
     let mut states = group.partitions.clone();
     for topic in group.members.values().flat_map(|member| &member.assignment.assigned_partitions) {
-        topic
-            .partitions
-            .iter()
-            .for_each(|index| _ = states.entry((topic.topic_id, *index)).or_default());
+        for index in &topic.partitions {
+            states.entry((topic.topic_id, *index)).or_default();
+        }
     }
     states
 }

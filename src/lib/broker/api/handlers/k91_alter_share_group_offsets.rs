@@ -39,26 +39,26 @@ async fn alter(
     let mut responses = Vec::new();
     for topic in request.topics {
         let found = readable_topic(cx, &topic.topic_name);
-        let partitions = topic.partitions.into_iter().map(
-            |RequestPartition { partition_index, start_offset }| {
-                let code = match found {
-                    Ok((topic_id, count)) if (0..count).contains(&partition_index) => {
-                        offsets.insert((topic_id, partition_index), start_offset);
-                        ErrorCode::None
-                    }
-                    Ok(_) => ErrorCode::UnknownTopicOrPartition,
-                    Err(code) => code,
-                };
-                ResponsePartition { partition_index, error_code: code.code(), error_message: None }
-            },
-        );
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for RequestPartition { partition_index, start_offset } in topic.partitions {
+            let code = match found {
+                Ok((topic_id, count)) if (0..count).contains(&partition_index) => {
+                    offsets.insert((topic_id, partition_index), start_offset);
+                    ErrorCode::None
+                }
+                Ok(_) => ErrorCode::UnknownTopicOrPartition,
+                Err(code) => code,
+            };
+            partitions.push(ResponsePartition {
+                partition_index,
+                error_code: code.code(),
+                error_message: None,
+            });
+        }
         let topic_id = found.map_or(TopicId::ZERO, |(topic_id, _)| topic_id);
-        responses.push(ResponseTopic {
-            topic_name: topic.topic_name,
-            topic_id,
-            partitions: partitions.collect(),
-        });
+        responses.push(ResponseTopic { topic_name: topic.topic_name, topic_id, partitions });
     }
+
     cx.node
         .group_service
         .with_share_groups(id, |groups, env| groups.alter_offsets(env, id, &offsets))

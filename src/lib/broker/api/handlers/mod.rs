@@ -94,18 +94,28 @@ const OPERATIONS_OMITTED: i32 = i32::MIN;
 /// Returns the `cluster_authorized_operations` field. It needs the Describe permission on the
 /// cluster.
 fn cluster_operations(cx: &Context, requested: bool) -> i32 {
-    match (requested, cx.has_right(AclOperation::Describe, AclResource::Cluster)) {
-        (false, _) => OPERATIONS_OMITTED,
-        (true, true) => cx.operations(AclResource::Cluster),
-        (true, false) => 0,
+    if !requested {
+        OPERATIONS_OMITTED
+    } else if cx.has_right(AclOperation::Describe, AclResource::Cluster) {
+        cx.operations(AclResource::Cluster)
+    } else {
+        0
     }
 }
 
 /// Removes duplicate entries and keeps the order. Otherwise a request that repeats one name could
 /// cause a response thousands of times its size.
-fn once<T, K: Ord>(requested: Vec<T>, named: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
+fn once<T, K: Ord>(mut requested: Vec<T>, named: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
     let mut seen = BTreeSet::new();
-    requested.into_iter().filter(move |one| seen.insert(named(one)))
+    let mut distinct_count = 0;
+    for index in 0..requested.len() {
+        if seen.insert(named(&requested[index])) {
+            requested.swap(distinct_count, index);
+            distinct_count += 1;
+        }
+    }
+    requested.truncate(distinct_count);
+    requested.into_iter()
 }
 
 /// Like [`once`], for entries that have contents, such as a topic's partitions: `merge` adds each

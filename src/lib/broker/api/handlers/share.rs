@@ -129,6 +129,7 @@ impl<'a> SessionRequest<'a> {
                     .extend(partition.acknowledgement_batches);
             }
         }
+
         let apply = |id, batches: &[AcknowledgementBatch]| -> Result<_, Failure> {
             validate_acknowledgements(batches, is_renewal)?;
             Ok(self.leader(id)?.acknowledge(
@@ -138,11 +139,16 @@ impl<'a> SessionRequest<'a> {
                 batches,
             )?)
         };
-        let applied: Vec<_> =
-            batches.into_iter().map(|(id, batches)| (id, apply(id, &batches))).collect();
+
+        let mut applied = Vec::with_capacity(batches.len());
+        for (id, batches) in batches {
+            let confirmation = apply(id, &batches);
+            applied.push((id, confirmation));
+        }
         if self.is_final {
             self.cx.node.share_service.release_all(&self.key);
         }
+
         let deadline = tokio::time::Instant::now() + CONFIRM_TIMEOUT;
         let mut results = Vec::new();
         for (id, confirmation) in applied {
@@ -172,18 +178,20 @@ impl Redirects {
         (topic_id, index): PartitionId,
         codes: &[i16],
     ) -> CurrentLeader {
-        let mut find = || {
-            codes.iter().find(|code| is_leadership_error(ErrorCode::from(**code)))?;
-            let image = cx.node.image();
-            let partition = image.topic_by_id(topic_id)?.partition(PartitionIndex::new(index)?)?;
-            let leader = partition.leader.filter(|leader| *leader != cx.node.id())?;
-            self.0.insert(leader);
-            Some(CurrentLeader {
-                leader_id: leader.get(),
-                leader_epoch: partition.leader_epoch.get(),
-            })
+        let none = CurrentLeader { leader_id: -1, leader_epoch: -1 };
+        if !codes.iter().any(|code| is_leadership_error(ErrorCode::from(*code))) {
+            return none;
+        }
+        let image = cx.node.image();
+        let partition = image
+            .topic_by_id(topic_id)
+            .and_then(|topic| topic.partition(PartitionIndex::new(index)?));
+        let Some(partition) = partition else { return none };
+        let Some(leader) = partition.leader.filter(|leader| *leader != cx.node.id()) else {
+            return none;
         };
-        find().unwrap_or(CurrentLeader { leader_id: -1, leader_epoch: -1 })
+        self.0.insert(leader);
+        CurrentLeader { leader_id: leader.get(), leader_epoch: partition.leader_epoch.get() }
     }
 
     pub fn endpoints(&self, cx: &Context) -> Vec<NodeEndpoint> {
@@ -205,7 +213,9 @@ pub fn by_topic<T>(
     values: impl Iterator<Item = (TopicId, T)>,
 ) -> impl Iterator<Item = (TopicId, Vec<T>)> {
     let mut topics = BTreeMap::<TopicId, Vec<T>>::new();
-    values.for_each(|(topic, value)| topics.entry(topic).or_default().push(value));
+    for (topic, value) in values {
+        topics.entry(topic).or_default().push(value);
+    }
     topics.into_iter()
 }
 

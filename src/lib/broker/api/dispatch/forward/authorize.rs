@@ -41,6 +41,7 @@ pub fn split_by_permission(
             denied: (!is_allowed).then(|| frame.clone()),
         })
     };
+
     let on_cluster = |operation| cx.has_right(operation, AclResource::Cluster);
     let may_configure = |kind, name: &str| cx.has_right(AlterConfigs, config_resource(kind, name));
     let may_delete = |name: &str| cx.has_right(Delete, AclResource::Topic(name));
@@ -54,6 +55,7 @@ pub fn split_by_permission(
             .topic_by_id(topic.topic_id)
             .is_some_and(|topic| may_delete(topic.name.as_str())),
     };
+
     let may_replace = |r: &k33_alter_configs::RequestResource| {
         let values = r.configs.iter().map(|config| (&config.name, &config.value));
         may_configure(r.resource_type, &r.resource_name)
@@ -114,10 +116,9 @@ fn split<R: ApiRequest, T>(
         *items(&mut request) = part;
         Bytes::from(encode_request(&header, &request).bytes)
     };
-    Ok(AuthorizedParts {
-        allowed: (!allowed.is_empty()).then(|| encode(allowed)),
-        denied: Some(encode(denied)),
-    })
+    let allowed = if allowed.is_empty() { None } else { Some(encode(allowed)) };
+    let denied = Some(encode(denied));
+    Ok(AuthorizedParts { allowed, denied })
 }
 
 /// Adds the response for the denied part to the controller's, and removes what the client may not
@@ -136,9 +137,9 @@ pub fn merge(
                     topic.error_code == 0
                         && !cx.has_right(DescribeConfigs, AclResource::Topic(&topic.name))
                 });
-                hidden.for_each(|topic| {
-                    *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id)
-                });
+                for topic in hidden {
+                    *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id);
+                }
                 all.topics.extend(denied.topics);
             })
         }

@@ -22,6 +22,7 @@ pub(super) async fn handle(cx: &Context, request: FetchRequest) -> FetchResponse
             ..FetchResponse::default()
         };
     };
+
     let table = cx.node.partitions.table();
     let known = table.topic_by_id(topic.topic_id).or_else(|| table.topic(&topic.topic));
     let partition = known.and_then(|known| known.partition(wanted.partition)).map(Arc::clone);
