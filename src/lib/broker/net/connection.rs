@@ -680,6 +680,7 @@ impl Connection {
             Completed(Result<ResponseBuffer, Close>),
             Readable(io::Result<()>),
         }
+
         let transport = &self.transport;
         let pending = &mut self.pending;
         let reads = pending.len() < PENDING_MAX;
@@ -699,6 +700,7 @@ impl Connection {
                 Poll::Pending => Poll::Pending,
             }
         });
+
         match self.idle_timer.wait_for(self.transport.socket(), woken).await? {
             Woken::Completed(responses) => {
                 if let Some(Slot::Pending(_)) = self.pending.front() {

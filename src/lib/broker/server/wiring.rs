@@ -41,17 +41,7 @@ pub fn open(
     internal_address: Option<String>,
 ) -> Result<(Node, QuorumParts), StartError> {
     BrokerConfig::check(&config.settings)?;
-    // Earlier releases ignored this key, so a value that names another directory must not stop the
-    // node.
-    if let Some(value) = config.settings.get(cordon::KEY)
-        && let Err(error) = cordon::check(value, &config.data)
-    {
-        tracing::warn!(
-            target: "klog::broker", node = config.node_id.get(),
-            "{error}; the broker is not cordoned"
-        );
-        config.settings.remove(cordon::KEY);
-    }
+    remove_invalid_cordon(&mut config);
 
     let listeners = Listener::read_all(&config)?;
     let token_validators = token_validators(&config.settings, &listeners)?;
@@ -123,12 +113,7 @@ pub fn open(
         transactions: transactions.clone(),
     });
 
-    let is_configured = config.settings.contains_key("queued.max.request.bytes");
-    let request_bytes_max = settings.queued_request_bytes_max.unwrap_or(if is_configured {
-        usize::MAX
-    } else {
-        crate::os::usable_memory() / 8
-    });
+    let request_bytes_max = request_bytes_max(&config, &settings);
 
     let node = Node {
         meter: config.http.is_some().then(RequestMetrics::new),
@@ -162,6 +147,29 @@ pub fn open(
         interceptor: Arc::new(Interceptor::from_environment()),
     };
     Ok((node, parts))
+}
+
+/// Earlier releases ignored the cordon key, so a value that names another directory must not stop
+/// the node.
+fn remove_invalid_cordon(config: &mut ServerConfig) {
+    if let Some(value) = config.settings.get(cordon::KEY)
+        && let Err(error) = cordon::check(value, &config.data)
+    {
+        tracing::warn!(
+            target: "klog::broker", node = config.node_id.get(),
+            "{error}; the broker is not cordoned"
+        );
+        config.settings.remove(cordon::KEY);
+    }
+}
+
+/// Returns the memory budget for receiving requests: by default, an eighth of the usable memory.
+fn request_bytes_max(config: &ServerConfig, settings: &BrokerConfig) -> usize {
+    match settings.queued_request_bytes_max {
+        Some(bytes) => bytes,
+        None if config.settings.contains_key("queued.max.request.bytes") => usize::MAX,
+        None => crate::os::usable_memory() / 8,
+    }
 }
 
 pub fn publisher(node: &Node) -> Publisher {

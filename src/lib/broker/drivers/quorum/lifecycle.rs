@@ -107,7 +107,7 @@ impl Lifecycle {
                     .min_insync_replicas,
             ),
         };
-        let mut incarnation = tokio::select! {
+        let incarnation = tokio::select! {
             incarnation = self.register(&registration) => incarnation,
             never = self.log_waiting() => match never {},
         };
@@ -144,26 +144,35 @@ impl Lifecycle {
             let _ = tokio::time::timeout(REPORT_TIMEOUT, self.controller.report(Vec::new())).await;
         }
 
+        let incarnation = self.wait_until_unfenced(incarnation, &registration, &incomplete).await?;
+        if let Some(report) = empty_logs_report {
+            self.tasks.spawn(Arc::clone(self).expire_recovery_waits(incarnation, report));
+        }
+        Ok(())
+    }
+
+    /// Sends heartbeats until the broker is unfenced, and returns the registration that then
+    /// applies.
+    async fn wait_until_unfenced(
+        &self,
+        mut incarnation: BrokerRef,
+        registration: &Registration,
+        incomplete: &IncompleteLogs,
+    ) -> Result<BrokerRef, StartError> {
         loop {
             match self.heartbeat(incarnation, Intent::Serve).await {
                 Ok(HeartbeatReply::Known { fenced: false, index }) => {
                     self.metadata.wait_for(index, Instant::now() + Duration::from_secs(60)).await;
-                    if let Some(registration) = empty_logs_report {
-                        self.tasks.spawn(
-                            Arc::clone(self).expire_recovery_waits(incarnation, registration),
-                        );
-                    }
-                    return Ok(());
+                    return Ok(incarnation);
                 }
                 // The controller lets any process replace a fenced registration, so a delayed
                 // request of this node's previous process can replace this one. Nobody would ever
                 // send heartbeats for it.
                 Ok(HeartbeatReply::Stale) if self.is_replaced(incarnation) => {
-                    incarnation = self
-                        .register(&Registration { logs: self.log_state(), ..registration.clone() })
-                        .await;
+                    let again = Registration { logs: self.log_state(), ..registration.clone() };
+                    incarnation = self.register(&again).await;
                     self.adopt(incarnation)?;
-                    self.report_incomplete_logs(&registration, &incomplete).await;
+                    self.report_incomplete_logs(registration, incomplete).await;
                 }
                 Ok(HeartbeatReply::Stale) => {
                     self.partitions.notices().log_once(&Notice::Unregistered)

@@ -534,7 +534,8 @@ async fn apply_response(
     requested: PartitionFetch,
     result: ResponsePartition,
 ) -> Result<FetcherAction, CopyError> {
-    let (tick, wall) = (replicator.clock.tick(), replicator.clock.wall());
+    let tick = replicator.clock.tick();
+    let wall = replicator.clock.wall();
     let diverging = &result.diverging_epoch;
     if result.error_code == ErrorCode::None.code()
         && let Some(end) = Offset::new(diverging.end_offset)

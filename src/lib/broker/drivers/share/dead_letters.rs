@@ -59,9 +59,11 @@ impl ShareService {
             image.settings(&Resource::Group(group.to_owned())),
         );
         let Some(config) = config else { return Ok(i64::MAX) };
+
         let failed = |why: String| (config.topic.clone(), why);
         let (topic, bytes_max) = self.dead_letter_topic(&image, &config).await.map_err(failed)?;
         let index = source.partition.tp().partition.get() % topic.partitions_count().max(1);
+
         let mut params = BatchParams {
             group: group.to_owned(),
             source: source.clone(),

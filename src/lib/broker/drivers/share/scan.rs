@@ -121,8 +121,8 @@ impl Source {
                 if step <= 0 {
                     return count;
                 }
-                count = count + step;
-                at = at + step;
+                count += step;
+                at += step;
             }
         }
         count

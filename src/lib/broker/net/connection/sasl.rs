@@ -174,6 +174,7 @@ impl SaslExchange<'_> {
         });
         let request_bytes = frame.len();
         let responder = || Responder::new(&cx, api, &header, request_bytes);
+
         let mut interception = match api {
             Api::SaslHandshake | Api::SaslAuthenticate => {
                 Interception::of(&cx, Responder::unrecorded(api, &header, request_bytes), &body)
@@ -223,12 +224,14 @@ impl SaslExchange<'_> {
                     self.outbox.answers(),
                 );
                 complete(error);
+
                 if mechanism.is_none() {
                     self.log_failure(
                         "the SASL mechanism is not in sasl.enabled.mechanisms".to_owned(),
                     );
                 }
                 self.send().await?;
+
                 let mechanism = mechanism.ok_or(Close)?;
                 let stage = match mechanism {
                     LoginMechanism::Password(mechanism) => Stage::Password(Login::begin(mechanism)),
@@ -243,6 +246,7 @@ impl SaslExchange<'_> {
                     SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let mechanism = selection.mechanism;
                 let responder = responder();
+
                 let stepped = self.step(selection, &request.auth_bytes).await;
                 let failed = stepped.is_err();
                 let (user, response) = match stepped {
@@ -255,6 +259,7 @@ impl SaslExchange<'_> {
                         (None, failure_response(mechanism))
                     }
                 };
+
                 responder.send_unthrottled(&cx, &response, &[], self.outbox.answers());
                 complete(response.error_code.into());
                 self.send().await?;
@@ -394,6 +399,7 @@ impl SaslExchange<'_> {
                         Err(ScramError::Password)
                     };
                 }
+
                 // Use only the most recently set credential. After a password change for one
                 // mechanism, the old password must not work for PLAIN.
                 let newest = image
@@ -402,6 +408,7 @@ impl SaslExchange<'_> {
                     .get(&user)
                     .and_then(|credentials| credentials.last());
                 let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
+
                 // A check costs thousands of hashes. The pool keeps password guessing from taking
                 // all threads and CPU time.
                 let check = self

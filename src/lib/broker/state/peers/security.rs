@@ -110,6 +110,7 @@ impl PeerSecurity {
             Ok((PeerConnection::over_tls(stream, id, gate), info))
         };
         let connected = handshake.await;
+
         match &connected {
             Ok((_, info)) if class == PeerConnectionClass::Raft => {
                 let peer = id.get();

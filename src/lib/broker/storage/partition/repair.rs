@@ -74,14 +74,12 @@ impl Partition {
             let planned = self.with_log_for_repair(|log| log.repair_job(from, now));
             let Some(job) = planned.transpose().map_err(io::Error::other)?.flatten() else { break };
             from = job.end();
-            let run_and_apply = || -> Result<(), RepairError> {
-                let mut replacement = job.run(&mut peers)?;
-                checkpoint()?;
-                let applied = self.with_log_for_repair(|log| log.repaired(&mut replacement, now));
-                applied.transpose().map_err(io::Error::other)?;
-                Ok(())
+            let repaired = match job.run(&mut peers) {
+                Ok(mut replacement) => {
+                    self.finish_repair(checkpoint, |log| log.repaired(&mut replacement, now))
+                }
+                Err(error) => Err(error),
             };
-            let repaired = run_and_apply();
             if let Err(RepairError::Io(error)) = &repaired {
                 self.suspect_after(error, from);
             }
@@ -96,6 +94,18 @@ impl Partition {
             .collect();
         self.lock().end_repair_attempt(outcome.as_ref().err(), &unavailable);
         outcome
+    }
+
+    /// Writes the checkpoints, and then runs `replace` under the lock. Blocks.
+    fn finish_repair<T>(
+        &self,
+        checkpoint: &dyn Fn() -> io::Result<()>,
+        replace: impl FnOnce(&mut Log) -> Result<T, LogError>,
+    ) -> Result<(), RepairError> {
+        checkpoint()?;
+        let replaced = self.with_log_for_repair(replace);
+        replaced.transpose().map_err(io::Error::other)?;
+        Ok(())
     }
 
     /// Requests a scrub of the segments below `end` if a job that read them failed in a way that
