@@ -98,25 +98,24 @@ async fn serve_within(
             accepted = listener.accept(), if connections.len() < limits.connections_max => accepted,
         };
         match accepted {
-            Ok((stream, _)) => drop(
-                connections.spawn(
-                    serve_connection(
-                        limits,
-                        stream,
-                        tls.clone(),
-                        router.clone(),
-                        close.subscribe(),
-                    )
-                    .boxed(),
-                ),
-            ),
+            Ok((stream, _)) => {
+                let connection = serve_connection(
+                    limits,
+                    stream,
+                    tls.clone(),
+                    router.clone(),
+                    close.subscribe(),
+                );
+                connections.spawn(connection.boxed());
+            }
             Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
         }
     }
-    drop((listener, close));
-    let _ =
-        timeout(limits.drain_timeout, async { while connections.join_next().await.is_some() {} })
-            .await;
+
+    drop(listener);
+    drop(close);
+    let drain = async { while connections.join_next().await.is_some() {} };
+    let _ = timeout(limits.drain_timeout, drain).await;
 }
 
 async fn serve_connection(
@@ -136,6 +135,7 @@ async fn serve_connection(
             Ok(Err(_)) | Err(_) => return,
         },
     };
+
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |request| {
         let response = timeout(limits.handler_timeout, router.call(request));
@@ -146,11 +146,13 @@ async fn serve_connection(
         };
         async move { response.await.unwrap_or_else(timed_out) }
     });
+
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(limits.head_timeout)
         .max_buf_size(HEAD_BYTES_MAX);
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
+
     // An error means that the client has disconnected or does not speak HTTP.
     tokio::select! {
         _ = connection.as_mut() => return,

@@ -146,6 +146,7 @@ impl RegistryClient {
         let path = format!("/schemas/ids/{id}");
         let query = subject_query(subject);
         let requested_context = subject.map_or(DEFAULT_CONTEXT, |subject| split_context(subject).0);
+
         self.cached(format!("{path}{query}"), &|| {
             let response = match self.get(&format!("{path}{query}")) {
                 // Some registries find an id only under its own subjects, and a topic's records may
@@ -160,18 +161,19 @@ impl RegistryClient {
                 response => response?,
             };
             let mut text = self.well_formed(SchemaText::from_json(&response))?;
+
             let owner = match response["subject"].as_str() {
                 // Older registries omit the subject. Without one in the request, they search only
                 // the default context.
-                None if subject.is_some() && !text.references.is_empty() => string(
-                    &self.get_if_available(&format!("{path}/versions{query}"))?[0],
-                    "subject",
-                )
-                .ok(),
+                None if subject.is_some() && !text.references.is_empty() => {
+                    let versions = self.get_if_available(&format!("{path}/versions{query}"))?;
+                    string(&versions[0], "subject").ok()
+                }
                 owner => owner.map(str::to_owned),
             };
             let context =
                 owner.as_deref().map_or(requested_context, |owner| split_context(owner).0);
+
             for reference in
                 text.references.iter_mut().filter(|reference| !reference.subject.starts_with(":."))
             {
@@ -192,33 +194,31 @@ impl RegistryClient {
     pub fn schema_by_guid_for(&self, guid: Guid, subject: Option<&str>) -> Result<SchemaText> {
         let path = format!("/schemas/guids/{guid}");
         self.cached(format!("{path}{}", subject_query(subject)), &|| {
-            let text = self.well_formed(SchemaText::from_json(&self.get(&path)?))?;
+            let response = self.get(&path)?;
+            let text = self.well_formed(SchemaText::from_json(&response))?;
             if text.references.is_empty() {
                 return Ok(text);
             }
+
             // The first context that has the subject, or else the first of all.
             let mut chosen = None;
-            for holder in
-                self.get_if_available(&format!("{path}/ids"))?.as_array().into_iter().flatten()
-            {
+            let holders = self.get_if_available(&format!("{path}/ids"))?;
+            for holder in holders.as_array().into_iter().flatten() {
                 let context = self.well_formed(string(holder, "context"))?;
                 let id = self.well_formed(integer(holder, "id"))?;
                 let subject = subject.map(|subject| qualify(&context, subject));
-                if let Some(subject) = subject
-                    && self
-                        .get_if_available(&format!(
-                            "{}/versions?deleted=true",
-                            subject_path(&subject)
-                        ))?
-                        .is_array()
-                {
-                    return self.schema_by_id_for(id, Some(&subject));
+                if let Some(subject) = subject {
+                    let versions_path = format!("{}/versions?deleted=true", subject_path(&subject));
+                    let versions = self.get_if_available(&versions_path)?;
+                    if versions.is_array() {
+                        return self.schema_by_id_for(id, Some(&subject));
+                    }
                 }
                 chosen.get_or_insert((id, qualify(&context, "")));
             }
-            chosen.map_or(Ok(text), |(id, prefix)| {
-                self.schema_by_id_for(id, Some(prefix.as_str()).filter(|prefix| !prefix.is_empty()))
-            })
+
+            let Some((id, prefix)) = chosen else { return Ok(text) };
+            self.schema_by_id_for(id, Some(prefix.as_str()).filter(|prefix| !prefix.is_empty()))
         })
     }
 
@@ -228,7 +228,8 @@ impl RegistryClient {
         references::parse(text, DEFAULT_CONTEXT, &|subject, version| {
             let path =
                 format!("{}/versions/{version}?deleted={}", subject_path(subject), version > 0);
-            self.well_formed(SchemaText::from_json(&self.get(&path)?))
+            let response = self.get(&path)?;
+            self.well_formed(SchemaText::from_json(&response))
         })
     }
 
@@ -244,20 +245,22 @@ impl RegistryClient {
         version: Version,
         deleted: bool,
     ) -> Result<SubjectVersion> {
-        self.well_formed(SubjectVersion::from_json(
-            &self
-                .get(&format!("{}/versions/{version}?deleted={deleted}", subject_path(subject)))?,
-        ))
+        let path = format!("{}/versions/{version}?deleted={deleted}", subject_path(subject));
+        let response = self.get(&path)?;
+        self.well_formed(SubjectVersion::from_json(&response))
     }
 
     /// Returns the sorted subjects; `deleted` includes soft-deleted ones.
     pub fn subjects(&self, deleted: bool) -> Result<Vec<String>> {
-        self.sorted(self.get(&format!("/subjects?deleted={deleted}"))?)
+        let response = self.get(&format!("/subjects?deleted={deleted}"))?;
+        self.sorted(response)
     }
 
     /// Returns the sorted versions of a subject; `deleted` includes soft-deleted ones.
     pub fn versions(&self, subject: &str, deleted: bool) -> Result<Vec<i32>> {
-        self.sorted(self.get(&format!("{}/versions?deleted={deleted}", subject_path(subject)))?)
+        let path = format!("{}/versions?deleted={deleted}", subject_path(subject));
+        let response = self.get(&path)?;
+        self.sorted(response)
     }
 
     /// Returns the latest version of each subject, sorted by subject.
@@ -269,22 +272,22 @@ impl RegistryClient {
         let listed = listed.as_array().into_iter().flatten().flat_map(SubjectVersion::from_json);
         let mut listed: HashMap<_, _> =
             listed.map(|version| (version.subject.clone(), version)).collect();
-        let latest = |subject: &String| {
-            listed
-                .remove(subject)
-                .map(Ok)
-                .or_else(|| optional(self.version(subject, Version::Latest)).transpose())
-        };
-        subjects.iter().filter_map(latest).collect()
+        let mut latest = Vec::new();
+        for subject in &subjects {
+            let version = match listed.remove(subject) {
+                Some(version) => Some(version),
+                None => optional(self.version(subject, Version::Latest))?,
+            };
+            latest.extend(version);
+        }
+        Ok(latest)
     }
 
     /// Registers a schema, unless the subject already has it, and returns its id.
     pub fn register(&self, subject: &str, text: &SchemaText, normalize: bool) -> Result<i32> {
-        self.well_formed(integer(
-            &self
-                .post(&format!("{}/versions?normalize={normalize}", subject_path(subject)), text)?,
-            "id",
-        ))
+        let path = format!("{}/versions?normalize={normalize}", subject_path(subject));
+        let response = self.post(&path, text)?;
+        self.well_formed(integer(&response, "id"))
     }
 
     /// Returns the version of `subject` that has this schema.
@@ -294,8 +297,8 @@ impl RegistryClient {
         text: &SchemaText,
         normalize: bool,
     ) -> Result<Option<SubjectVersion>> {
-        let found =
-            optional(self.post(&format!("{}?normalize={normalize}", subject_path(subject)), text))?;
+        let path = format!("{}?normalize={normalize}", subject_path(subject));
+        let found = optional(self.post(&path, text))?;
         found.map(|found| self.well_formed(SubjectVersion::from_json(&found))).transpose()
     }
 
@@ -346,8 +349,8 @@ impl RegistryClient {
 
     /// Returns the compatibility level in effect for a subject, or the global one.
     pub fn compatibility(&self, subject: Option<&str>) -> Result<String> {
-        let config = optional(self.get(&format!("{}?defaultToGlobal=true", config_path(subject))))?
-            .unwrap_or_default();
+        let path = format!("{}?defaultToGlobal=true", config_path(subject));
+        let config = optional(self.get(&path))?.unwrap_or_default();
         match string(&config, "compatibilityLevel") {
             Err(_) if subject.is_some() => self.compatibility(None),
             level => self.well_formed(level),
@@ -357,12 +360,13 @@ impl RegistryClient {
     /// Sets the compatibility level of a subject, or the global one. Without a level, deletes that
     /// config.
     pub fn set_compatibility(&self, subject: Option<&str>, level: Option<&str>) -> Result<()> {
-        match level {
-            Some(level) => self
-                .call(Method::PUT, &config_path(subject), Some(&json!({ "compatibility": level })))
-                .map(drop),
-            None => optional(self.call(Method::DELETE, &config_path(subject), None)).map(drop),
+        let path = config_path(subject);
+        if let Some(level) = level {
+            self.call(Method::PUT, &path, Some(&json!({ "compatibility": level })))?;
+        } else {
+            optional(self.call(Method::DELETE, &path, None))?;
         }
+        Ok(())
     }
 
     fn cached(&self, key: String, fetch: &dyn Fn() -> Result<SchemaText>) -> Result<SchemaText> {
@@ -407,7 +411,11 @@ impl RegistryClient {
             });
             response.map_err(|error| RegistryError::unreachable(self.url(), &error))
         };
-        let Some(authorizer) = &self.0.authorizer else { return self.decode(&send(None)?) };
+        let Some(authorizer) = &self.0.authorizer else {
+            let response = send(None)?;
+            return self.decode(&response);
+        };
+
         let authorize = || {
             authorizer.header().map_err(|error| RegistryError::NoCredentials {
                 url: self.url().to_owned(),
@@ -417,8 +425,12 @@ impl RegistryClient {
         };
         let (header, secret) = authorize()?;
         let mut response = send(Some(&header))?;
-        if response.status.as_u16() == 401 && secret.invalidate() {
-            response = send(Some(&authorize()?.0))?;
+        if response.status.as_u16() == 401 {
+            let is_renewable = secret.invalidate();
+            if is_renewable {
+                let (header, _) = authorize()?;
+                response = send(Some(&header))?;
+            }
         }
         self.decode(&response)
     }

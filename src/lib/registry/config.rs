@@ -84,11 +84,9 @@ const ROWS: &[Row] = &[
              for a token file",
         is_secret: false,
         apply: |config, value| {
-            config
-                .client
-                .set("sasl.oauthbearer.token.endpoint.url", value)
-                .ok()
-                .map(|()| config.use_oauth(!value.is_empty()))
+            config.client.set("sasl.oauthbearer.token.endpoint.url", value).ok()?;
+            config.use_oauth(!value.is_empty());
+            Some(())
         },
     },
     Row {
@@ -224,7 +222,8 @@ impl RegistryConfig {
     /// `USER:PASSWORD@`, which is sent only to that URL.
     pub fn new(url: &str) -> Result<RegistryConfig, ConfigError> {
         let mut config = RegistryConfig::default();
-        config.set(URL_PROPERTY, url).map(|()| config)
+        config.set(URL_PROPERTY, url)?;
+        Ok(config)
     }
 
     /// Sets a [`RegistryProperty`]. The credentials that are set last are used.
@@ -308,6 +307,7 @@ impl RegistryConfig {
             }
             None => return Ok(None),
         };
+
         if !own.oauth.scope.is_empty() {
             security.oauth.scope.clone_from(&own.oauth.scope);
         }
@@ -322,11 +322,9 @@ impl RegistryConfig {
                 headers.remove(AUTHORIZATION);
             }
             headers.insert("accept", Password::new(format!("{CONTENT_TYPE}, application/json")));
-            headers.extend(
-                self.url_credentials
-                    .get(url)
-                    .map(|credentials| (AUTHORIZATION, credentials.clone())),
-            );
+            if let Some(credentials) = self.url_credentials.get(url) {
+                headers.insert(AUTHORIZATION, credentials.clone());
+            }
             HttpEndpoint { url: url.to_owned(), headers: headers.into_iter().collect() }
         };
         self.url.split(',').map(endpoint).collect()
@@ -351,9 +349,10 @@ impl RegistryConfig {
     }
 
     fn set_bearer_source(&mut self, value: &str) -> Option<()> {
-        ["STATIC_TOKEN", "OAUTHBEARER", "SASL_OAUTHBEARER_INHERIT"]
-            .contains(&value)
-            .then(|| self.use_oauth(value != "STATIC_TOKEN"))?;
+        if !["STATIC_TOKEN", "OAUTHBEARER", "SASL_OAUTHBEARER_INHERIT"].contains(&value) {
+            return None;
+        }
+        self.use_oauth(value != "STATIC_TOKEN");
         if value == "SASL_OAUTHBEARER_INHERIT" {
             self.inherits = Some(Scheme::Bearer);
         }
@@ -361,11 +360,11 @@ impl RegistryConfig {
     }
 
     fn set_user_info(&mut self, value: &str) -> Option<()> {
-        if value.is_empty() {
-            Some(())
-        } else {
-            value.split_once(':').map(|(user, password)| self.set_basic_auth(user, password))
+        if !value.is_empty() {
+            let (user, password) = value.split_once(':')?;
+            self.set_basic_auth(user, password);
         }
+        Some(())
     }
 
     fn set_header(&mut self, name: &'static str, prefix: &str, value: &str) -> Option<()> {

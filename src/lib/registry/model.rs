@@ -104,9 +104,9 @@ impl SchemaText {
     /// Returns the schema with references that have the same meaning everywhere as they have in
     /// `subject`.
     pub fn relative_to(mut self, subject: &str) -> SchemaText {
-        self.references
-            .iter_mut()
-            .for_each(|reference| reference.subject = relative_to(subject, &reference.subject));
+        for reference in &mut self.references {
+            reference.subject = relative_to(subject, &reference.subject);
+        }
         self
     }
 
@@ -151,12 +151,11 @@ impl FromStr for Guid {
 
     fn from_str(text: &str) -> Result<Guid, String> {
         let hex = text.replace('-', "");
-        let number = u128::from_str_radix(&hex, 16)
-            .ok()
-            .filter(|_| hex.len() == 32 && !hex.starts_with('+'));
-        number
-            .map(|number| Guid(number.to_be_bytes()))
-            .ok_or_else(|| format!("invalid GUID '{text}': expected a UUID"))
+        let has_32_digits = hex.len() == 32 && !hex.starts_with('+');
+        match u128::from_str_radix(&hex, 16) {
+            Ok(number) if has_32_digits => Ok(Guid(number.to_be_bytes())),
+            _ => Err(format!("invalid GUID '{text}': expected a UUID")),
+        }
     }
 }
 
@@ -210,7 +209,9 @@ impl<'a> Subject<'a> {
         // The default context has no prefix in a canonical name, so a prefix that follows `:.:`
         // names the context.
         while context == DEFAULT_CONTEXT && name.starts_with(":.") {
-            (context, name) = split_context(name);
+            let (inner_context, rest) = split_context(name);
+            context = inner_context;
+            name = rest;
         }
         Subject { context, name }
     }

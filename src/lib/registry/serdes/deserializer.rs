@@ -107,16 +107,16 @@ impl Deserializer {
             Decoding::Auto | Decoding::Raw => return Ok(None),
             Decoding::Registered(schema_type) => Some(*schema_type),
             Decoding::Primitive(primitive) => {
-                return Ok(Some(Decoded { schema: None, is_json: primitive.decode(bytes, out)? }));
+                let is_json = primitive.decode(bytes, out)?;
+                return Ok(Some(Decoded { schema: None, is_json }));
             }
             Decoding::Local(local) => {
-                let tagged = tagged.filter(|_| has_id && !local.is_bare);
-                return Ok(Some(Decoded {
-                    schema: None,
-                    is_json: decode_local(local, bytes, tagged, out)?,
-                }));
+                let tagged = if has_id && !local.is_bare { tagged } else { None };
+                let is_json = decode_local(local, bytes, tagged, out)?;
+                return Ok(Some(Decoded { schema: None, is_json }));
             }
         };
+
         let tagged = tagged.ok_or_else(|| {
             let start = header.unwrap_or(bytes);
             let expected = if header.is_some() {
@@ -126,6 +126,7 @@ impl Deserializer {
             };
             DataError::new(expected, format!("\"{}\"", start[..start.len().min(20)].escape_ascii()))
         })?;
+
         let id = tagged.id;
         if self.topic != topic {
             self.switch_to(topic);
@@ -139,16 +140,15 @@ impl Deserializer {
         if let Some(required) = required_type.filter(|required| *required != schema_type) {
             return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
         }
+
         let is_json = decode_tagged(codec, tagged, out)
             .map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
         Ok(Some(Decoded { schema: Some((schema_type, id)), is_json }))
     }
 
     fn switch_to(&mut self, topic: &str) {
-        let schemas = std::mem::replace(
-            &mut self.schemas,
-            self.other_topics.remove(topic).unwrap_or_default(),
-        );
+        let cached = self.other_topics.remove(topic).unwrap_or_default();
+        let schemas = std::mem::replace(&mut self.schemas, cached);
         let previous = std::mem::replace(&mut self.topic, topic.to_owned());
         if !schemas.is_empty() {
             self.other_topics.insert(previous, schemas);
@@ -167,6 +167,7 @@ impl Deserializer {
             SchemaId::Id(id) => registry.schema_by_id_for(id, Some(&subject)),
             SchemaId::Guid(guid) => registry.schema_by_guid_for(guid, Some(&subject)),
         };
+
         let codec = match text {
             Err(error) if error.is_not_found() => Err(SerdeError::Data(format!(
                 "schema {id} is not in the registry at {}",
@@ -179,8 +180,11 @@ impl Deserializer {
                 schema => Ok(PayloadCodec::new(schema?)),
             },
         };
+
         if self.schemas_count >= CACHED_SCHEMAS_MAX {
-            (self.schemas, self.other_topics, self.schemas_count) = Default::default();
+            self.schemas = HashMap::new();
+            self.other_topics = HashMap::new();
+            self.schemas_count = 0;
         }
         self.schemas_count += 1;
         Ok(self.schemas.entry(id).or_insert(codec))
@@ -207,6 +211,7 @@ fn decode_local(
     out: &mut Vec<u8>,
 ) -> Result<bool, SerdeError> {
     let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
+
     if local.names_message {
         let schema = &local.codec.schema;
         let indexes = tagged.take_indexes()?;
@@ -223,20 +228,25 @@ fn decode_local(
         }
         return Ok(local.codec.decode(tagged.payload, out)?);
     }
+
     // Only an Avro payload can itself start with a zero byte.
     let may_be_bare =
         local.codec.schema.schema_type() == SchemaType::Avro && tagged.payload.len() < bytes.len();
-    let start = out.len();
-    match may_be_bare.then(|| local.codec.decode(bytes, out)) {
-        Some(Ok(_)) if local.codec.decode(tagged.payload, out).is_ok() => {
+    if may_be_bare {
+        let start = out.len();
+        if let Ok(is_json) = local.codec.decode(bytes, out) {
+            let without_id = local.codec.decode(tagged.payload, out);
+            if without_id.is_err() {
+                return Ok(is_json);
+            }
             out.truncate(start);
-            Err(SerdeError::Data(
+            return Err(SerdeError::Data(
                 "the first 5 bytes could be a schema id or data; use the registry for an id, or \
                  bare:FILE for data"
                     .into(),
-            ))
+            ));
         }
-        Some(Ok(is_json)) => Ok(is_json),
-        Some(Err(_)) | None => Ok(decode_tagged(&local.codec, tagged, out)?),
     }
+
+    Ok(decode_tagged(&local.codec, tagged, out)?)
 }

@@ -160,13 +160,16 @@ impl SchemaFile {
                 .filter_map(|name| known.get(name).cloned())
                 .collect(),
         };
+
         for (name, file) in &self.imports {
             let text = text_of(file, &known);
             let subject = name.trim_start_matches(['.', '/']);
             let target = relative_to(parent, subject);
-            let found = match may_register {
-                true => Some(ensure_registered(registry, &target, &text, false)?.0),
-                false => registry.lookup(&target, &text, false)?,
+            let found = if may_register {
+                let (version, _) = ensure_registered(registry, &target, &text, false)?;
+                Some(version)
+            } else {
+                registry.lookup(&target, &text, false)?
             };
             let found = found.ok_or_else(|| {
                 invalid(
@@ -176,6 +179,7 @@ impl SchemaFile {
                     ),
                 )
             })?;
+
             known.insert(
                 name.clone(),
                 Reference {
@@ -185,6 +189,7 @@ impl SchemaFile {
                 },
             );
         }
+
         let mut text = text_of(&self.root, &known);
         text.references.retain(|reference| !self.provided.contains(reference));
         text.references.splice(..0, self.provided.iter().cloned());
@@ -223,6 +228,7 @@ impl SchemaFile {
             .canonicalize()
             .or_else(|_| std::path::absolute(path))
             .map_err(|error| invalid(path, &error))?;
+
         if importers.contains(&absolute.as_path()) {
             return Err(invalid(
                 path,
@@ -235,6 +241,7 @@ impl SchemaFile {
                 &format!("imports are nested more than {IMPORT_DEPTH_MAX} levels deep"),
             ));
         }
+
         let import_names =
             imports::names(self.schema_type, &text).map_err(|error| invalid(path, &error))?;
         for name in &import_names {
@@ -243,10 +250,9 @@ impl SchemaFile {
             }
             let found = imports::locate(self.schema_type, name, &absolute)
                 .and_then(|path| path.canonicalize().ok());
-            match (
-                found.filter(|found| *found != absolute),
-                self.imports.iter().find(|(known, _)| known == name),
-            ) {
+            let found = found.filter(|found| *found != absolute);
+            let loaded = self.imports.iter().find(|(known, _)| known == name);
+            match (found, loaded) {
                 (Some(found), Some((_, known))) if found != known.path => {
                     return Err(invalid(
                         path,
@@ -305,7 +311,8 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
         Box::new(std::fs::File::open(path)?)
     };
     let mut bytes = Vec::new();
-    if reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
+    reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > FILE_BYTES_MAX {
         return Err(io::Error::other(format!(
             "a schema file is limited to {} MiB",
             FILE_BYTES_MAX >> 20
@@ -330,6 +337,7 @@ fn type_by_content(path: &Path, text: &str) -> SchemaType {
     while innermost["items"].is_object() || innermost["items"].is_string() {
         innermost = &innermost["items"];
     }
+
     let is_avro_type = |name| {
         matches!(
             name,

@@ -36,22 +36,31 @@ pub(super) fn locate(schema_type: SchemaType, name: &str, importer: &Path) -> Op
             .map(|root| root.join(name))
             .find(|path| path.is_file()),
         SchemaType::Json => Some(directory.join(name)).filter(|path| path.is_file()),
-        SchemaType::Avro => {
-            let siblings: BTreeSet<_> =
-                directory.read_dir().ok()?.flatten().map(|entry| entry.path()).collect();
-            let defined = |path: &Path| {
-                avro_definition(&serde_json::from_str(&super::file::read(path).ok()?).ok()?, "")
-            };
-            let is_schema = |path: &PathBuf| {
-                path.is_file() && super::file::type_by_extension(path) == Some(SchemaType::Avro)
-            };
-            let mut found = siblings
-                .into_iter()
-                .filter(|path| is_schema(path) && defined(path).as_deref() == Some(name));
-            // With two versions of a type, either choice could be wrong.
-            found.next().filter(|_| found.next().is_none())
-        }
+        SchemaType::Avro => locate_avro(name, directory),
     }
+}
+
+/// Returns the only `.avsc` file in `directory` that defines the type `name`.
+fn locate_avro(name: &str, directory: &Path) -> Option<PathBuf> {
+    let entries = directory.read_dir().ok()?;
+    let siblings: BTreeSet<_> = entries.flatten().map(|entry| entry.path()).collect();
+    let mut found = None;
+    for path in siblings {
+        if !path.is_file() || super::file::type_by_extension(&path) != Some(SchemaType::Avro) {
+            continue;
+        }
+        let Ok(text) = super::file::read(&path) else { continue };
+        let Ok(schema) = serde_json::from_str(&text) else { continue };
+        if avro_definition(&schema, "").as_deref() != Some(name) {
+            continue;
+        }
+        // With two versions of a type, either choice could be wrong.
+        if found.is_some() {
+            return None;
+        }
+        found = Some(path);
+    }
+    found
 }
 
 fn full_name(name: &str, namespace: &str) -> String {
@@ -63,9 +72,10 @@ fn full_name(name: &str, namespace: &str) -> String {
 }
 
 fn avro_definition(schema: &Value, namespace: &str) -> Option<String> {
-    let name = schema["name"].as_str().filter(|_| {
-        matches!(schema["type"].as_str(), Some("record" | "error" | "enum" | "fixed"))
-    })?;
+    if !matches!(schema["type"].as_str(), Some("record" | "error" | "enum" | "fixed")) {
+        return None;
+    }
+    let name = schema["name"].as_str()?;
     Some(full_name(name, schema["namespace"].as_str().unwrap_or(namespace)))
 }
 
@@ -77,18 +87,20 @@ fn avro_names(
 ) {
     match schema {
         Value::String(name) if !AVRO_TYPES.contains(&name.as_str()) => {
-            _ = used.insert(full_name(name, namespace))
+            used.insert(full_name(name, namespace));
         }
         Value::Array(items) => {
-            items.iter().for_each(|item| avro_names(item, namespace, used, defined))
+            for item in items {
+                avro_names(item, namespace, used, defined);
+            }
         }
         Value::Object(_) => {
             let name = avro_definition(schema, namespace);
             let namespace =
                 name.as_ref().map_or(namespace, |name| name.rsplit_once('.').unwrap_or_default().0);
-            ["type", "fields", "items", "values"]
-                .iter()
-                .for_each(|key| avro_names(&schema[key], namespace, used, defined));
+            for key in ["type", "fields", "items", "values"] {
+                avro_names(&schema[key], namespace, used, defined);
+            }
             defined.extend(name);
         }
         _ => {}
@@ -97,15 +109,19 @@ fn avro_names(
 
 fn relative_refs(schema: &Value, used: &mut BTreeSet<String>) {
     let target = schema["$ref"].as_str().and_then(|target| target.split('#').next());
-    used.extend(
-        target
-            .filter(|path| !path.is_empty() && !path.starts_with('/') && !path.contains(':'))
-            .map(str::to_owned),
-    );
+    if let Some(path) = target
+        && !path.is_empty()
+        && !path.starts_with('/')
+        && !path.contains(':')
+    {
+        used.insert(path.to_owned());
+    }
     let children = schema
         .as_array()
         .into_iter()
         .flatten()
         .chain(schema.as_object().into_iter().flat_map(|members| members.values()));
-    children.for_each(|child| relative_refs(child, used));
+    for child in children {
+        relative_refs(child, used);
+    }
 }

@@ -23,9 +23,11 @@ enum Shape {
 
 impl PayloadCodec {
     pub fn new(schema: Schema) -> PayloadCodec {
-        let root = (schema.schema_type() != SchemaType::Protobuf)
-            .then(|| serde_json::from_str::<Value>(&schema.stored()).ok());
-        let root = root.flatten().unwrap_or_default();
+        let root: Value = if schema.schema_type() == SchemaType::Protobuf {
+            Value::Null
+        } else {
+            serde_json::from_str(&schema.stored()).unwrap_or_default()
+        };
         let declared = root.get("type").unwrap_or(&root);
         let branches = declared.as_array().map_or(std::slice::from_ref(declared), Vec::as_slice);
         let mut types = branches

@@ -64,9 +64,14 @@ impl<'a> Tagged<'a> {
     /// Consumes the Protobuf message indexes. An empty list means the first message.
     pub fn take_indexes(&mut self) -> Result<Vec<usize>, DataError> {
         let input = self.header.as_mut().unwrap_or(&mut self.payload);
-        let count = read_count(input).filter(|count| *count <= INDEXES_MAX);
-        let indexes = count.and_then(|count| (0..count).map(|_| read_count(input)).collect());
-        indexes.ok_or_else(|| DataError::new("message indexes after the schema id", "other bytes"))
+        let invalid = || DataError::new("message indexes after the schema id", "other bytes");
+        let count = read_count(input).filter(|count| *count <= INDEXES_MAX).ok_or_else(invalid)?;
+        let mut indexes = Vec::new();
+        for _ in 0..count {
+            let index = read_count(input).ok_or_else(invalid)?;
+            indexes.push(index);
+        }
+        Ok(indexes)
     }
 }
 
@@ -78,7 +83,10 @@ pub(super) fn write(id: i32, indexes: Option<&[usize]>) -> Vec<u8> {
         None => {}
         Some([0]) => prefix.push(0),
         Some(indexes) => {
-            [indexes.len()].iter().chain(indexes).for_each(|count| write_count(&mut prefix, *count))
+            write_count(&mut prefix, indexes.len());
+            for index in indexes {
+                write_count(&mut prefix, *index);
+            }
         }
     }
     prefix

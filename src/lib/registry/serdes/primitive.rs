@@ -40,6 +40,7 @@ impl Primitive {
             "uuid" => return one(Field::Uuid),
             pack => pack,
         };
+
         let mut fields = Vec::new();
         let mut is_little_endian = false;
         for letter in pack.strip_suffix('$').unwrap_or(pack).chars() {
@@ -71,23 +72,26 @@ impl Primitive {
             )
         };
         let mut rest = bytes;
-        let texts: Option<Vec<_>> =
-            self.fields.iter().map(|field| field.decode(&mut rest)).collect();
-        out.extend(
-            texts.filter(|_| rest.is_empty() || !self.is_exact).ok_or_else(mismatch)?.join(&b' '),
-        );
+        let mut texts = Vec::new();
+        for field in &self.fields {
+            let text = field.decode(&mut rest).ok_or_else(mismatch)?;
+            texts.push(text);
+        }
+        if self.is_exact && !rest.is_empty() {
+            return Err(mismatch());
+        }
+
+        out.extend(texts.join(&b' '));
         Ok(matches!(self.fields[..], [Field::Integer { .. } | Field::Float | Field::Double])
             && out.last().is_some_and(u8::is_ascii_digit))
     }
 
     pub(super) fn encode(&self, mut text: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
         for (index, field) in self.fields.iter().enumerate() {
+            let is_last = index + 1 == self.fields.len();
             // The first byte of a character field can be a space.
-            let end = text
-                .iter()
-                .skip(1)
-                .position(|byte| *byte == b' ')
-                .filter(|_| index + 1 < self.fields.len());
+            let end =
+                if is_last { None } else { text.iter().skip(1).position(|byte| *byte == b' ') };
             let (word, rest) = text.split_at(end.map_or(text.len(), |end| end + 1));
             let mismatch = || {
                 DataError::new(
@@ -156,33 +160,21 @@ impl Field {
             Field::Integer { bytes_len, is_signed, is_little_endian } => {
                 let count = 1i128 << (bytes_len * 8);
                 let range = if is_signed { -count / 2..count / 2 } else { 0..count };
-                let mut bytes = text?
-                    .parse::<i128>()
-                    .ok()
-                    .filter(|number| range.contains(number))?
-                    .to_le_bytes()[..bytes_len]
-                    .to_vec();
+                let number = text?.parse::<i128>().ok().filter(|number| range.contains(number))?;
+                let mut bytes = number.to_le_bytes()[..bytes_len].to_vec();
                 if !is_little_endian {
                     bytes.reverse();
                 }
                 Some(bytes)
             }
-            Field::Float => Some(
-                text?
-                    .parse::<f32>()
-                    .ok()
-                    .filter(|number| number.is_finite() == is_numeral)?
-                    .to_be_bytes()
-                    .to_vec(),
-            ),
-            Field::Double => Some(
-                text?
-                    .parse::<f64>()
-                    .ok()
-                    .filter(|number| number.is_finite() == is_numeral)?
-                    .to_be_bytes()
-                    .to_vec(),
-            ),
+            Field::Float => {
+                let number: f32 = text?.parse().ok()?;
+                (number.is_finite() == is_numeral).then(|| number.to_be_bytes().to_vec())
+            }
+            Field::Double => {
+                let number: f64 = text?.parse().ok()?;
+                (number.is_finite() == is_numeral).then(|| number.to_be_bytes().to_vec())
+            }
             Field::Uuid => {
                 text.filter(|text| text.len() == 36 && text.parse::<Guid>().is_ok()).map(Vec::from)
             }

@@ -29,21 +29,19 @@ impl Serializer {
             let id = id.parse().map_err(|_| {
                 SerdeError::Schema(format!("invalid schema id '{id}': expected a number"))
             })?;
-            (id, registry.schema_by_id_for(id, topic_subject)?)
+            let text = registry.schema_by_id_for(id, topic_subject)?;
+            (id, text)
         } else {
             // A subject can contain colons, as in `:.context:orders`.
             let versioned = name
                 .rsplit_once(':')
                 .and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
             let (subject, version) = versioned.unwrap_or((name, Version::Latest));
-            registry
-                .version(subject, version)
-                .map(|found| (found.id, found.text.relative_to(&found.subject)))?
+            let found = registry.version(subject, version)?;
+            (found.id, found.text.relative_to(&found.subject))
         };
-        Ok(Serializer::with_id(
-            id,
-            PayloadCodec::new(registry.parse(&text)?.with_message(message)?),
-        ))
+        let schema = registry.parse(&text)?.with_message(message)?;
+        Ok(Serializer::with_id(id, PayloadCodec::new(schema)))
     }
 
     /// Uses a schema file, which is registered with its imports unless `subject` has it already.
@@ -54,18 +52,15 @@ impl Serializer {
         selector: &FileSelector<'_>,
     ) -> Result<(Serializer, Option<i32>), SerdeError> {
         let (file, local) = selector.load_file()?;
-        let (version, is_new) = ensure_registered(
-            registry,
-            subject,
-            &file.register_imports(registry, subject)?,
-            false,
-        )?;
+        let text = file.register_imports(registry, subject)?;
+        let (version, is_new) = ensure_registered(registry, subject, &text, false)?;
         Ok((Serializer::with_id(version.id, local.codec), is_new.then_some(version.id)))
     }
 
     /// Uses a schema file and writes no schema id.
     pub fn bare(selector: &FileSelector<'_>) -> Result<Serializer, SerdeError> {
-        Ok(Serializer(Encoding::Schema { prefix: Vec::new(), codec: selector.load()?.codec }))
+        let local = selector.load()?;
+        Ok(Serializer(Encoding::Schema { prefix: Vec::new(), codec: local.codec }))
     }
 
     /// Writes numbers or UUIDs.
@@ -103,6 +98,9 @@ impl Serializer {
             }
             Encoding::Primitive(primitive) => primitive.encode(json, out),
         };
-        Ok(encoded.inspect_err(|_| out.truncate(start))?)
+        if encoded.is_err() {
+            out.truncate(start);
+        }
+        Ok(encoded?)
     }
 }

@@ -110,7 +110,8 @@ impl Authenticator {
             Code::Denied.with("not authorized: the brokers do not know this user")
         })?;
         let permit = self.connections.acquire().await.ok();
-        Ok((self.connect(mechanism, &caller.credentials).await?.ok_or_else(rejected)?, permit))
+        let client = self.connect(mechanism, &caller.credentials).await?;
+        Ok((client.ok_or_else(rejected)?, permit))
     }
 
     fn is_fixed_user(&self, Credentials { user, secret }: &Credentials) -> bool {
@@ -131,7 +132,8 @@ impl Authenticator {
         };
         let _permit = self.connections.acquire().await;
         for mechanism in mechanisms {
-            if self.connect(mechanism, credentials).await?.is_some() {
+            let is_accepted = self.connect(mechanism, credentials).await?.is_some();
+            if is_accepted {
                 return Ok(mechanism);
             }
         }
@@ -147,10 +149,11 @@ impl Authenticator {
         let mut config = self.brokers.clone();
         // None of the registry's own SASL credentials may remain.
         let security = &mut config.security;
-        (security.username, security.password) =
-            (credentials.user.clone().unwrap_or_default(), credentials.secret.clone());
-        (security.mechanism, security.is_delegated, security.oauth) =
-            (LoginMechanism::of_name(mechanism), false, OAuthConfig::default());
+        security.username = credentials.user.clone().unwrap_or_default();
+        security.password = credentials.secret.clone();
+        security.mechanism = LoginMechanism::of_name(mechanism);
+        security.is_delegated = false;
+        security.oauth = OAuthConfig::default();
         match Box::pin(Client::connect_with(config, &self.options)).await {
             Err(error) if error.is_retriable() && !matches!(error, ClientError::NoToken { .. }) => {
                 Err(Code::Store.with("cannot verify the credentials: the brokers are unavailable"))
@@ -173,9 +176,11 @@ impl Credentials {
         if scheme.eq_ignore_ascii_case("bearer") {
             return Some(Credentials { user: None, secret: Password::new(value.trim()) });
         }
+        if !scheme.eq_ignore_ascii_case("basic") {
+            return None;
+        }
         let user_info = String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()?;
-        let (user, password) =
-            user_info.split_once(':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let (user, password) = user_info.split_once(':')?;
         Some(Credentials { user: Some(user.to_owned()), secret: Password::new(password) })
     }
 }

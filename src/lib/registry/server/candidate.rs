@@ -50,6 +50,7 @@ impl<'a> Candidate<'a> {
                 state.version(&qualify(context, &reference.subject), Version::Latest, false);
             reference.version = latest.map_err(|error| invalid(error.message))?.version;
         }
+
         let parsed = parse(state, Origin::Registered, &text, context);
         let source = text.schema.clone();
         if let Ok(parsed) = &parsed {
@@ -59,6 +60,7 @@ impl<'a> Candidate<'a> {
                 parsed.stored()
             };
         }
+
         let definition = Definition {
             fingerprint: parsed.as_ref().ok().map(fingerprint).into(),
             ..Definition::new(text, &request.body)
@@ -69,6 +71,7 @@ impl<'a> Candidate<'a> {
         {
             return Err(invalid("'metadata' and 'ruleSet' must be objects"));
         }
+
         let metadata_version = metadata::version(&definition.metadata).map(str::to_owned);
         Ok(Candidate {
             state,
@@ -106,6 +109,7 @@ impl<'a> Candidate<'a> {
                 return Err(invalid(why));
             }
         }
+
         let parsed = self.parsed()?;
         if self.config["validateNewSchemas"] == true {
             parsed.check_defaults().map_err(invalid)
@@ -133,6 +137,7 @@ impl<'a> Candidate<'a> {
                 && self.metadata_version.as_ref().is_none_or(|requested| *requested == version())
                 && (self.has_same_schema(stored) || is_inlined())
         });
+
         // Another registry may have given each spelling its own id.
         matches.max_by_key(|stored| {
             let text = &stored.definition.text.schema;
@@ -162,7 +167,11 @@ impl<'a> Candidate<'a> {
             (&mut self.definition.rule_set, latest.map(|latest| &latest.rule_set), "RuleSet"),
         ] {
             let mut merged = self.config[format!("default{name}")].clone();
-            metadata::merge(&mut merged, previous.filter(|_| own.is_null()).unwrap_or(own));
+            let given = match previous {
+                Some(previous) if own.is_null() => previous,
+                _ => &*own,
+            };
+            metadata::merge(&mut merged, given);
             metadata::merge(&mut merged, &self.config[format!("override{name}")]);
             *own = merged;
         }
@@ -179,6 +188,7 @@ impl<'a> Candidate<'a> {
         if level == "NONE" {
             return Ok(reasons);
         }
+
         let policy = if self.config[settings::POLICY] == "LENIENT" {
             CompatibilityPolicy::Lenient
         } else {
@@ -194,6 +204,7 @@ impl<'a> Candidate<'a> {
             .iter()
             .rev()
             .filter(|stored| group(&stored.definition) == group(&self.definition));
+
         for stored in previous.take(if level.ends_with("_TRANSITIVE") { usize::MAX } else { 1 }) {
             let unchecked = |error: ApiError| {
                 error.code.with(format!(
@@ -204,6 +215,7 @@ impl<'a> Candidate<'a> {
             let old = parse_stored(self.state, stored).map_err(unchecked)?;
             let new = self.parsed()?;
             let version = stored.version;
+
             let earlier_count = reasons.len();
             if !level.starts_with("FORWARD") {
                 let found = new.incompatibilities_under(policy, &old);
@@ -221,6 +233,7 @@ impl<'a> Candidate<'a> {
                         .map(|why| format!("version {version} cannot read the new schema: {why}")),
                 );
             }
+
             // A reason can quote the fields of a referenced schema.
             if reasons.len() > earlier_count && !self.may_read_references(stored) {
                 reasons.truncate(earlier_count);
@@ -245,6 +258,7 @@ impl<'a> Candidate<'a> {
                 "the next version of '{subject}' is {version}; other versions need IMPORT mode"
             )));
         }
+
         for reference in &self.definition.text.references {
             let target = state.version(
                 &qualify(self.context(), &reference.subject),
@@ -256,6 +270,7 @@ impl<'a> Candidate<'a> {
                     .with(format!("reference '{}' is deleted: {}", reference.name, error.message))
             })?;
         }
+
         let reasons = self.incompatibilities(&state.versions(subject, false))?;
         if !reasons.is_empty() {
             let level = self.config[settings::LEVEL].as_str().unwrap_or_default();
@@ -264,9 +279,11 @@ impl<'a> Candidate<'a> {
                 "the schema is incompatible with subject '{subject}' at level {level}: {reasons}"
             )));
         }
+
         if requested.is_some() || metadata::version(&self.definition.metadata).is_some() {
             metadata::set_version(&mut self.definition.metadata, version);
         }
+
         let identical =
             state.all().filter(|stored| self.is_identical(stored)).min_by_key(|stored| stored.id);
         let id = identical
@@ -287,6 +304,7 @@ impl<'a> Candidate<'a> {
         } else {
             self.next_version()?
         };
+
         let holder = state.with_id(id).find(|stored| stored.context() == self.context());
         if let Some(other) = holder.filter(|stored| !self.is_identical(stored)) {
             return Err(Code::NotPermitted.with(format!(
@@ -304,6 +322,7 @@ impl<'a> Candidate<'a> {
                 other.subject, other.id
             )));
         }
+
         // The GUID is a hash of the text, so the text is kept, unless it is a base64 descriptor.
         if self.source.contains(['{', '"', ';']) {
             self.definition.text.schema = std::mem::take(&mut self.source);
@@ -386,6 +405,7 @@ impl<'a> Candidate<'a> {
                 ..stored.clone()
             };
         }
+
         let mut guid = guid::of(&self.definition, "");
         // One text can be both an Avro schema and a JSON Schema, and its references can mean other
         // schemas in another context.
@@ -397,6 +417,7 @@ impl<'a> Candidate<'a> {
         if self.state.with_guid(guid).any(differs) {
             guid = guid::of(&self.definition, &format!("{}:{id}", self.context()));
         }
+
         StoredVersion {
             subject: self.subject,
             version,

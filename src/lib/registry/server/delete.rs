@@ -72,6 +72,7 @@ fn records(
             )));
         }
     }
+
     if permanent {
         // Compaction may remove the only record with the highest id.
         let context = split_context(subject).0;
@@ -84,6 +85,7 @@ fn records(
             .chain(targets.iter().map(|target| Record::new(target.key(), None)))
             .collect());
     }
+
     let mut records: Vec<Record> = targets
         .iter()
         .map(|&target| StoredVersion { deleted: true, ..target.clone() }.to_record())

@@ -12,9 +12,9 @@ pub fn of(definition: &Definition, salt: &str) -> Guid {
     let mut digest = text_digest(definition, salt);
     if !metadata.is_null() {
         digest.update([1]);
-        ["tags", "properties", "sensitive"]
-            .iter()
-            .for_each(|field| add(&mut digest, &metadata[field]));
+        for field in ["tags", "properties", "sensitive"] {
+            add(&mut digest, &metadata[field]);
+        }
     }
     if !rule_set.is_null() {
         digest.update([1]);
@@ -86,7 +86,9 @@ fn add(digest: &mut Md5, value: &Value) {
                 Vec::from_iter(item.as_str().unwrap_or_default().encode_utf16())
             });
             items.dedup();
-            items.into_iter().for_each(|item| add(digest, item));
+            for item in items {
+                add(digest, item);
+            }
         }
         Value::Object(members) => {
             let mut members = Vec::from_iter(members);

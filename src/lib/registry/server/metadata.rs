@@ -54,7 +54,9 @@ pub fn merge(base: &mut Value, overlay: &Value) {
     match (base, overlay) {
         (_, Value::Null) => (),
         (base @ Value::Object(_), Value::Object(fields)) => {
-            fields.iter().for_each(|(name, value)| merge(&mut base[name], value))
+            for (name, value) in fields {
+                merge(&mut base[name], value);
+            }
         }
         (Value::Array(base), Value::Array(items)) => {
             let name = |item: &Value| item.get("name").unwrap_or(item).to_string();

@@ -114,29 +114,14 @@ impl RegistryServer {
         config: RegistryServerConfig,
     ) -> BoxFuture<'static, Result<RegistryServer, RegistryStartError>> {
         Box::pin(async move {
-            let started = Instant::now();
-            let mut has_warned = false;
-            let may_pass = |error: &ClientError| {
-                error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor)
-            };
-            let (store, end) = loop {
-                match open(&config).await {
-                    Err(RegistryStartError::Client(error))
-                        if may_pass(&error) && started.elapsed() < config.start_timeout =>
-                    {
-                        if !std::mem::replace(&mut has_warned, true) {
-                            tracing::warn!(target: "klog::registry", "the schema registry is waiting for the brokers: {error}");
-                        }
-                        tokio::time::sleep(START_BACKOFF).await;
-                    }
-                    opened => break opened?,
-                }
-            };
+            let (store, end) = open_with_retries(&config).await?;
+
             let store = Arc::new(store);
             let mut reader = JoinSet::new();
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             log_warnings(&config, &store).await;
+
             let RegistryServerConfig {
                 requires_auth,
                 users,
@@ -173,6 +158,34 @@ impl RegistryServer {
     }
 }
 
+/// Retries [`open`] until the start timeout, while the brokers are unreachable or too few.
+async fn open_with_retries(
+    config: &RegistryServerConfig,
+) -> Result<(Store, Offset), RegistryStartError> {
+    let started = Instant::now();
+    let mut has_warned = false;
+    let may_pass = |error: &ClientError| {
+        error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor)
+    };
+    loop {
+        match open(config).await {
+            Err(RegistryStartError::Client(error))
+                if may_pass(&error) && started.elapsed() < config.start_timeout =>
+            {
+                if !has_warned {
+                    has_warned = true;
+                    tracing::warn!(
+                        target: "klog::registry",
+                        "the schema registry is waiting for the brokers: {error}"
+                    );
+                }
+                tokio::time::sleep(START_BACKOFF).await;
+            }
+            opened => return opened,
+        }
+    }
+}
+
 async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), RegistryStartError> {
     let client = Client::connect_with(store_config(config.client.clone()), &config.options).await?;
     let name = &config.topic;
@@ -188,6 +201,7 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
         }
         found => found?,
     };
+
     let [partition] = &topic.partitions[..] else {
         return Err(RegistryStartError::Topic(format!(
             "topic '{name}' must have one partition, but has {}",
@@ -196,11 +210,18 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
     };
     let replicas = partition.replicas.len();
     if config.replicas.is_none() && replicas < client.cluster().brokers.len().min(3) {
-        tracing::warn!(target: "klog::registry", "topic '{name}' has replication factor {replicas}; raise it with 'klog topic replicas'");
+        tracing::warn!(
+            target: "klog::registry",
+            "topic '{name}' has replication factor {replicas}; raise it with 'klog topic replicas'"
+        );
     }
+
     let configs = match client.admin().topic_configs(name.as_str()).await {
         Err(error @ ClientError::Unsupported { .. }) => {
-            tracing::warn!(target: "klog::registry", "cannot check that topic '{name}' has cleanup.policy=compact: {error}");
+            tracing::warn!(
+                target: "klog::registry",
+                "cannot check that topic '{name}' has cleanup.policy=compact: {error}"
+            );
             Vec::new()
         }
         configs => configs?,
@@ -214,27 +235,38 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
             "retention would delete schemas from topic '{name}'; run '{fix}'"
         )));
     }
+
     Ok(Store::open(client, topic.tp(partition)).await?)
 }
 
 async fn log_warnings(config: &RegistryServerConfig, store: &Store) {
     let state = store.state.read().await;
     for entry in settings::ignored_configs(&state) {
-        tracing::warn!(target: "klog::registry", "the registry does not apply the stored config {entry}");
+        tracing::warn!(
+            target: "klog::registry",
+            "the registry does not apply the stored config {entry}"
+        );
     }
     drop(state);
-    let has_authorizer =
-        match store.client.admin().describe_acls().await.map_err(|error| error.code()) {
-            Ok(_) | Err(Some(ErrorCode::ClusterAuthorizationFailed)) => true,
-            Err(Some(ErrorCode::SecurityDisabled)) => false,
-            Err(_) => return,
-        };
+
+    let acls = store.client.admin().describe_acls().await;
+    let has_authorizer = match acls.map_err(|error| error.code()) {
+        Ok(_) | Err(Some(ErrorCode::ClusterAuthorizationFailed)) => true,
+        Err(Some(ErrorCode::SecurityDisabled)) => false,
+        Err(_) => return,
+    };
     if has_authorizer && !config.authorizes && !config.read_only {
         let fix = "to apply them, start it with --authorize, or pass --registry-authorize to 'klog \
              serve' or 'klog cluster up'";
-        tracing::warn!(target: "klog::registry", "the brokers have ACLs, but every user of the registry can change every subject; {fix}");
+        tracing::warn!(
+            target: "klog::registry",
+            "the brokers have ACLs, but every user of the registry can change every subject; {fix}"
+        );
     } else if !has_authorizer && config.authorizes {
-        tracing::warn!(target: "klog::registry", "the brokers have no authorizer, so every user of the registry is allowed everything");
+        tracing::warn!(
+            target: "klog::registry",
+            "the brokers have no authorizer, so every user of the registry is allowed everything"
+        );
     }
 }
 
@@ -246,7 +278,9 @@ async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<
         ("unclean.leader.election.enable", "false"),
         ("flush.messages", "1"),
     ];
-    configs.extend((replicas >= 3).then_some(("min.insync.replicas", "2")));
+    if replicas >= 3 {
+        configs.push(("min.insync.replicas", "2"));
+    }
     let configs =
         configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map();
     let topic = NewTopic {
@@ -256,7 +290,9 @@ async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<
         configs,
         ..NewTopic::default()
     };
-    match client.admin().create_topics(&[topic], false).await?.pop() {
+
+    let mut results = client.admin().create_topics(&[topic], false).await?;
+    match results.pop() {
         Some((_, Err(error))) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
         _ => Ok(()),
     }

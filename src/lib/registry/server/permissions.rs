@@ -52,7 +52,9 @@ impl Permissions {
         {
             Some(true) => return Ok(()),
             Some(false) => (),
-            None => _ = lock(&self.missing).insert(resource.clone()),
+            None => {
+                lock(&self.missing).insert(resource.clone());
+            }
         }
         Err(Code::Denied.with(format!(
             "not authorized: the request needs the ACL operation '{}' on {resource}",
@@ -66,29 +68,32 @@ impl Permissions {
         if missing.is_empty() {
             return Ok(false);
         }
+
         let unavailable =
             |error: ClientError| Code::Store.with(format!("cannot check the ACLs: {error}"));
         let (client, _permit) = authenticator.connect_as(&self.caller).await?;
         let admin = client.admin();
+
         let mut topics = Vec::new();
         let mut grants = Grants::new();
         for resource in missing {
             match resource {
                 Resource::Cluster => {
-                    _ = grants
-                        .insert(resource, admin.cluster_operations().await.map_err(unavailable)?)
+                    let operations = admin.cluster_operations().await.map_err(unavailable)?;
+                    grants.insert(resource, operations);
                 }
                 Resource::Topic(name) => topics.push(name),
             }
         }
         if !topics.is_empty() {
-            let mut by_name =
-                BTreeMap::from_iter(admin.topic_operations(&topics).await.map_err(unavailable)?);
+            let listed = admin.topic_operations(&topics).await.map_err(unavailable)?;
+            let mut by_name = BTreeMap::from_iter(listed);
             for name in topics {
                 let operations = by_name.remove(name.as_str()).unwrap_or_default();
                 grants.insert(Resource::Topic(name), operations);
             }
         }
+
         lock(&self.fetched).extend(grants.clone());
         let mut cached = lock(self.caller.grants());
         if cached.len() > CACHED_RESOURCES_MAX {

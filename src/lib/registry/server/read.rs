@@ -46,19 +46,24 @@ pub fn subjects(state: &State, request: &Request) -> ApiResult<Reply> {
 pub fn schemas(state: &State, request: &Request) -> ApiResult<Reply> {
     let mut aliases = BTreeMap::<String, Vec<&str>>::new();
     let is_selected = subject_filter(request);
-    for (alias, _) in
-        state.configs().filter(|(scope, _)| request.flag("aliases") && is_selected(scope))
-    {
-        if let Some(target) = state.alias_target(alias).filter(|target| request.may_read(target)) {
-            aliases.entry(target).or_default().push(alias);
+    if request.flag("aliases") {
+        for (alias, _) in state.configs() {
+            if is_selected(alias)
+                && let Some(target) = state.alias_target(alias)
+                && request.may_read(&target)
+            {
+                aliases.entry(target).or_default().push(alias);
+            }
         }
     }
+
     let selected = state
         .sorted()
         .filter(|stored| aliases.contains_key(&stored.subject) || is_selected(&stored.subject));
     let listed: Vec<_> = selected.filter(|stored| is_listed(request, stored.deleted)).collect();
     let groups =
         listed.chunk_by(|one, next| one.subject == next.subject && request.flag("latestOnly"));
+
     let has_rule_type = |stored: &StoredVersion| {
         let mut rules = stored
             .definition
@@ -143,12 +148,9 @@ pub fn latest_with_metadata(state: &State, request: &Request) -> ApiResult<Reply
             .zip(all("value"))
             .all(|(key, value)| stored.definition.metadata["properties"][key] == *value)
     });
-    Reply::json(formatted(
-        state,
-        request,
-        found
-            .ok_or_else(|| Code::SchemaNotFound.with("no version has these metadata properties"))?,
-    )?)
+    let found = found
+        .ok_or_else(|| Code::SchemaNotFound.with("no version has these metadata properties"))?;
+    Reply::json(formatted(state, request, found)?)
 }
 
 pub fn subjects_of_id(state: &State, request: &Request) -> ApiResult<Reply> {
@@ -233,6 +235,7 @@ fn select<'a>(state: &'a State, request: &Request) -> ApiResult<&'a StoredVersio
         request.require(AclOperation::Describe, &found.subject)?;
         return Ok(found);
     };
+
     if holders.is_empty() {
         return Err(Code::SchemaNotFound.with(format!("Schema {name} not found")));
     }
@@ -279,9 +282,10 @@ fn subject_filter(request: &Request) -> impl Fn(&str) -> bool {
         (given.is_empty() || given.starts_with(":*:")) && !request.path.contains_key("context");
     let prefix = request.qualify(given.trim_start_matches(":*:"));
     move |subject| {
-        let ((context, name), wanted) = (split_context(subject), split_context(&prefix));
-        (any_context || context == wanted.0)
-            && name.starts_with(wanted.1)
+        let (context, name) = split_context(subject);
+        let (wanted_context, name_prefix) = split_context(&prefix);
+        (any_context || context == wanted_context)
+            && name.starts_with(name_prefix)
             && request.may_read(subject)
     }
 }

@@ -163,14 +163,15 @@ impl StoredVersion {
     pub fn to_json(&self) -> Value {
         let Definition { text, metadata, rule_set, .. } = &self.definition;
         let mut object = text.to_json();
-        (object["subject"], object["version"], object["id"]) =
-            (json!(self.subject), json!(self.version), json!(self.id));
-        (object["guid"], object["deleted"]) = (json!(self.guid.to_string()), json!(self.deleted));
-        for (field, value) in [("metadata", metadata), ("ruleSet", rule_set)]
-            .into_iter()
-            .filter(|(_, value)| !value.is_null())
-        {
-            object[field] = value.clone();
+        object["subject"] = json!(self.subject);
+        object["version"] = json!(self.version);
+        object["id"] = json!(self.id);
+        object["guid"] = json!(self.guid.to_string());
+        object["deleted"] = json!(self.deleted);
+        for (field, value) in [("metadata", metadata), ("ruleSet", rule_set)] {
+            if !value.is_null() {
+                object[field] = value.clone();
+            }
         }
         object
     }

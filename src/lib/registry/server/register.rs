@@ -25,13 +25,14 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
             )));
         }
     }
+
     let mut live = state.versions(&subject, false);
     // A request without a schema changes only the metadata or the rules.
-    let unchanged = live
-        .last()
-        .filter(|_| request.body["schema"].as_str().unwrap_or_default().trim().is_empty());
-    let text = unchanged
-        .map_or_else(|| schema_of(request), |latest| Ok(latest.definition.text.clone()))?;
+    let has_schema = !request.body["schema"].as_str().unwrap_or_default().trim().is_empty();
+    let text = match live.last() {
+        Some(latest) if !has_schema => latest.definition.text.clone(),
+        _ => schema_of(request)?,
+    };
     let mut candidate = Candidate::new(state, request, &subject, text)?;
 
     // 0 means "not set". So does a negative id, but version -1 is the latest or the next.
@@ -58,8 +59,10 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     });
 
     let is_import = settings::effective(state, Setting::Mode, &subject)["mode"] == "IMPORT";
-    let mut existing =
-        candidate.find_in(&live).filter(|_| is_import || !candidate.config_adds_metadata());
+    let mut existing = candidate.find_in(&live);
+    if !is_import && candidate.config_adds_metadata() {
+        existing = None;
+    }
     if existing.is_none() && !is_import {
         candidate.inherit();
         existing = candidate.find_in(&live);
@@ -67,6 +70,7 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     if let Some(existing) = existing {
         return Reply::json(formatted(state, request, existing)?);
     }
+
     request.require(AclOperation::Write, &subject)?;
     settings::check_writable(state, &subject)?;
     let stored = match (is_import, id) {
@@ -108,18 +112,21 @@ pub fn check(state: &State, request: &Request) -> ApiResult<Reply> {
     if !is_registered {
         candidate.validate()?;
     }
-    let previous =
-        match request.path.contains_key("version").then(|| request.version()).transpose()? {
-            // Registering it again would succeed.
-            None if is_registered => Vec::new(),
-            None => live,
-            Some(Version::Latest) => live.last().copied().into_iter().collect(),
-            Some(version) => vec![
-                state
-                    .version(&subject, version, false)
-                    .map_err(|error| Code::VersionNotFound.with(error.message))?,
-            ],
-        };
+
+    let version =
+        if request.path.contains_key("version") { Some(request.version()?) } else { None };
+    let previous = match version {
+        // Registering it again would succeed.
+        None if is_registered => Vec::new(),
+        None => live,
+        Some(Version::Latest) => live.last().copied().into_iter().collect(),
+        Some(version) => vec![
+            state
+                .version(&subject, version, false)
+                .map_err(|error| Code::VersionNotFound.with(error.message))?,
+        ],
+    };
+
     candidate.inherit();
     let reasons = candidate.incompatibilities(&previous)?;
     let mut response = json!({ "is_compatible": reasons.is_empty() });

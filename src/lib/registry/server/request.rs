@@ -111,22 +111,27 @@ impl Request {
         if self.permissions.is_none() {
             return Ok(());
         }
+
         let resolve = |parent: &str, reference: &Reference| {
             (qualify(split_context(parent).0, &reference.subject), reference.version)
         };
         let mut pending: Vec<(String, i32)> =
             references.iter().map(|reference| resolve(subject, reference)).collect();
-        let direct: Vec<_> = pending
-            .iter()
-            .map(|(target, _)| self.require(AclOperation::Describe, target))
-            .collect();
+        // Every check runs, so that one request to the brokers fetches what they lack.
+        let mut direct = Vec::new();
+        for (target, _) in &pending {
+            direct.push(self.require(AclOperation::Describe, target));
+        }
+
         let mut visited = BTreeSet::new();
         let mut is_readable = true;
         while let Some((target, number)) = pending.pop() {
             if !visited.insert((target.clone(), number)) {
                 continue;
             }
-            is_readable &= self.may_read(&target);
+            if !self.may_read(&target) {
+                is_readable = false;
+            }
             let found = match number {
                 -1 => state.version(&target, Version::Latest, false),
                 _ => state.version(&target, Version::Number(number), true),
@@ -142,6 +147,7 @@ impl Request {
                 );
             }
         }
+
         direct.into_iter().collect::<ApiResult<()>>()?;
         if is_readable {
             Ok(())
@@ -162,9 +168,8 @@ impl Request {
 
     /// Fails unless the caller may apply `operation` to a subject, a context or the global scope.
     pub fn require(&self, operation: AclOperation, scope: &str) -> ApiResult<()> {
-        self.permissions.as_ref().map_or(Ok(()), |permissions| {
-            permissions.require(operation, Subject::parse(DEFAULT_CONTEXT, scope))
-        })
+        let Some(permissions) = &self.permissions else { return Ok(()) };
+        permissions.require(operation, Subject::parse(DEFAULT_CONTEXT, scope))
     }
 
     pub fn may_read(&self, subject: &str) -> bool {

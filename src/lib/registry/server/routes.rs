@@ -106,6 +106,7 @@ pub fn router(store: Arc<Store>, policy: AccessPolicy, is_loopback: bool) -> Rou
     let ok = |body: String| {
         ([(header::CONTENT_TYPE, CONTENT_TYPE), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")], body)
     };
+
     let mut router = Router::new().route("/", get(move || async move { ok("{}".to_owned()) }));
     for (routes, is_immutable) in [(IMMUTABLE_ROUTES, true), (ROUTES, false)] {
         for &(method, path, operation, handler) in routes {
@@ -122,6 +123,7 @@ pub fn router(store: Arc<Store>, policy: AccessPolicy, is_loopback: bool) -> Rou
             }
         }
     }
+
     router
         .fallback(async || Code::UnknownRoute.with("HTTP 404 Not Found"))
         .method_not_allowed_fallback(async || {
@@ -143,7 +145,8 @@ impl Api {
             Some(authenticator) => Some(authenticator.check(&head.headers).await?),
             None => None,
         };
-        let permissions = caller.filter(|_| self.policy.authorizes).map(Permissions::new);
+        let permissions = if self.policy.authorizes { caller.map(Permissions::new) } else { None };
+
         let path: RawPathParams =
             head.extract().await.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
         let path =
@@ -152,10 +155,13 @@ impl Api {
             .map_err(|error| Code::BadRequest.with(error.body_text()))?;
         let (_permit, body) = match head.method {
             Method::POST | Method::PUT => {
-                (self.bodies.acquire().await.ok(), read_body(&head.headers, body).await?)
+                let permit = self.bodies.acquire().await.ok();
+                let body = read_body(&head.headers, body).await?;
+                (permit, body)
             }
             _ => (None, Value::Null),
         };
+
         let request = Arc::new(Request { path, query, body, operation, permissions });
         // With a subject, the result changes if that subject gets the id in another context.
         let is_immutable = is_immutable && request.param("subject").is_empty();
@@ -163,9 +169,11 @@ impl Api {
             let reply = self.dry_run(handler, is_immutable, &head.method, &request).await;
             if let (Some(permissions), Some(authenticator)) =
                 (&request.permissions, &self.policy.authenticator)
-                && permissions.fetch_missing(authenticator).await?
             {
-                continue;
+                let has_fetched = permissions.fetch_missing(authenticator).await?;
+                if has_fetched {
+                    continue;
+                }
             }
             // Most registrations repeat a known schema, and need no transaction.
             return match reply? {
@@ -188,8 +196,11 @@ impl Api {
         method: &Method,
         request: &Arc<Request>,
     ) -> ApiResult<Reply> {
-        if is_immutable && let Ok(reply) = self.store.run(handler, request).await {
-            return Ok(reply);
+        if is_immutable {
+            let reply = self.store.run(handler, request).await;
+            if reply.is_ok() {
+                return reply;
+            }
         }
         if method.is_safe() {
             self.store.run_or_stale(handler, request).await

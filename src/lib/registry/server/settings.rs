@@ -54,6 +54,7 @@ pub fn get_mode(state: &State, request: &Request) -> ApiResult<Reply> {
 pub fn put_config(state: &State, request: &Request) -> ApiResult<Reply> {
     let scope = request.scope();
     check_writable(state, &scope)?;
+
     let mut config = json!({});
     let mut accepted = json!({});
     copy_fields(state.setting(Setting::Config, &scope), &mut config);
@@ -74,6 +75,7 @@ pub fn put_config(state: &State, request: &Request) -> ApiResult<Reply> {
         return Err(Code::InvalidCompatibility
             .with("the request sets no key; to set the level, use 'compatibility'"));
     }
+
     let mut stored = json!({});
     copy_fields(Some(&config), &mut stored);
     put(Setting::Config, scope, stored, accepted)

@@ -38,20 +38,22 @@ impl State {
         if key == Key::Noop {
             return Ok(());
         }
+
         if key.encode().as_bytes() != raw_key {
             let spellings = self.other_spellings.entry(key.clone()).or_default();
-            spellings.remove(raw_key);
-            spellings.extend(value.map(|_| raw_key.to_vec()));
+            if value.is_some() {
+                spellings.insert(raw_key.to_vec());
+            } else {
+                spellings.remove(raw_key);
+            }
         }
+
         let value = value
             .filter(|bytes| !bytes.is_empty())
-            .map(|bytes| serde_json::from_slice(bytes).map(Value::Object));
-        match (
-            key,
-            value
-                .transpose()
-                .map_err(|error| format!("the value is not a JSON object: {error}"))?,
-        ) {
+            .map(|bytes| serde_json::from_slice(bytes).map(Value::Object))
+            .transpose()
+            .map_err(|error| format!("the value is not a JSON object: {error}"))?;
+        match (key, value) {
             (Key::Schema(subject, version), Some(value)) => {
                 // The id stays reserved even if the schema is of an unknown type.
                 self.reserve_id(split_context(&subject).0, integer(&value, "id")?);
@@ -63,9 +65,11 @@ impl State {
             }
             (Key::Schema(subject, version), None) => self.remove(&(subject, version)),
             (Key::Setting(setting, scope), Some(value)) => {
-                drop(self.settings.insert((setting, scope), value))
+                self.settings.insert((setting, scope), value);
             }
-            (Key::Setting(setting, scope), None) => drop(self.settings.remove(&(setting, scope))),
+            (Key::Setting(setting, scope), None) => {
+                self.settings.remove(&(setting, scope));
+            }
             (Key::DeleteSubject(subject), Some(value)) => {
                 for (_, sequence) in self
                     .by_subject
@@ -78,7 +82,9 @@ impl State {
                 let cleared = self.in_scope(&scope).filter(|stored| stored.deleted);
                 let cleared: Vec<_> =
                     cleared.map(|stored| (stored.subject.clone(), stored.version)).collect();
-                cleared.iter().for_each(|key| self.remove(key));
+                for key in &cleared {
+                    self.remove(key);
+                }
             }
             (Key::LastId(context), Some(value)) => {
                 self.reserve_id(&context, integer(&value, "id")?)
@@ -149,15 +155,20 @@ impl State {
         subject: &str,
         find: &dyn Fn(&str) -> ApiResult<T>,
     ) -> ApiResult<T> {
-        find(subject).or_else(|error| {
-            let is_absent = split_context(subject).0 == DEFAULT_CONTEXT
-                && self.versions(subject, true).is_empty();
-            self.last_ids
-                .keys()
-                .filter(|_| is_absent)
-                .find_map(|context| find(&qualify(context, subject)).ok())
-                .ok_or(error)
-        })
+        let error = match find(subject) {
+            Ok(found) => return Ok(found),
+            Err(error) => error,
+        };
+        let is_absent =
+            split_context(subject).0 == DEFAULT_CONTEXT && self.versions(subject, true).is_empty();
+        if is_absent {
+            for context in self.last_ids.keys() {
+                if let Ok(found) = find(&qualify(context, subject)) {
+                    return Ok(found);
+                }
+            }
+        }
+        Err(error)
     }
 
     /// The versions that have this id in any context, oldest record first.
@@ -233,11 +244,8 @@ impl State {
     }
 
     fn remove(&mut self, key: &(String, i32)) {
-        let Some((sequence, stored)) =
-            self.by_subject.remove(key).and_then(|sequence| self.versions.remove_entry(&sequence))
-        else {
-            return;
-        };
+        let Some(sequence) = self.by_subject.remove(key) else { return };
+        let Some(stored) = self.versions.remove(&sequence) else { return };
         self.by_id.remove(&(stored.id, sequence));
         for guid in stored.other_guid.into_iter().chain([stored.guid]) {
             self.by_guid.remove(&(guid, sequence));

@@ -1,6 +1,5 @@
 //! Follows the `_schemas` topic and runs handlers on the resulting state.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,7 +65,10 @@ impl Store {
     pub async fn run(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
         let state = Arc::clone(&self.state).read_owned().await;
         let request = Arc::clone(request);
-        let run = move || request.authorize(&state).and_then(|()| handler(&state, &request));
+        let run = move || {
+            request.authorize(&state)?;
+            handler(&state, &request)
+        };
         tokio::task::spawn_blocking(run)
             .await
             .map_err(|error| Code::Internal.with(error.to_string()))?
@@ -77,7 +79,8 @@ impl Store {
     /// Without the brokers, only a success is served from memory: "not found" could be wrong, and
     /// clients cache it.
     pub async fn run_or_stale(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
-        let is_current = matches!(timeout(STALE_READ_AFTER, self.sync()).await, Ok(Ok(())));
+        let synced = timeout(STALE_READ_AFTER, self.sync()).await;
+        let is_current = matches!(synced, Ok(Ok(())));
         let reply = self.run(handler, request).await;
         if is_current || reply.is_ok() {
             return reply;
@@ -97,10 +100,9 @@ impl Store {
 
     async fn sync(&self) -> ApiResult<()> {
         let end = list_offset(&self.client, &self.tp, OffsetSpec::Latest).await;
-        self.reach(
-            end.map_err(|error| Code::Store.with(format!("cannot read {}: {error}", self.tp)))?,
-        )
-        .await
+        let end =
+            end.map_err(|error| Code::Store.with(format!("cannot read {}: {error}", self.tp)))?;
+        self.reach(end).await
     }
 
     /// Waits until all records before `end` are applied.
@@ -118,10 +120,10 @@ impl Store {
             .wait_for(|progress| progress.failure.is_some() || condition(progress))
             .await
             .expect("the store has the sender");
-        progress
-            .failure
-            .as_ref()
-            .map_or_else(|| Ok(progress.clone()), |failure| Err(Code::Store.with(failure)))
+        match &progress.failure {
+            Some(failure) => Err(Code::Store.with(failure)),
+            None => Ok(progress.clone()),
+        }
     }
 
     /// Reads the topic until it loses records. The state is then the only copy of them, so it is
@@ -171,14 +173,28 @@ impl Store {
     async fn apply(&self, fetched: &Fetched) -> Result<(), ClientError> {
         let mut state = self.state.write().await;
         let mut offsets = Vec::new();
-        let _: ControlFlow<()> = fetched.for_each(|record| {
-            let fingerprint = { record.headers }.find(|header| header.key == FINGERPRINT_HEADER).and_then(|header| header.value);
-            if let Err(why) = state.apply(record.key.unwrap_or_default(), record.value, fingerprint) {
-                tracing::warn!(target: "klog::registry", "skipped the record at offset {} of {}: {why}", record.offset, self.tp);
+        for batch in fetched.batches() {
+            let batch = batch?;
+            for record in batch.records() {
+                let record = record?;
+                let mut headers = record.headers;
+                let fingerprint = headers
+                    .find(|header| header.key == FINGERPRINT_HEADER)
+                    .and_then(|header| header.value);
+                let applied =
+                    state.apply(record.key.unwrap_or_default(), record.value, fingerprint);
+                if let Err(why) = applied {
+                    tracing::warn!(
+                        target: "klog::registry",
+                        "skipped the record at offset {} of {}: {why}",
+                        record.offset,
+                        self.tp
+                    );
+                }
+                offsets.push(record.offset);
             }
-            offsets.push(record.offset);
-            ControlFlow::Continue(())
-        })?;
+        }
+
         self.progress.send_modify(|progress| {
             progress.position = fetched.next_offset();
             progress.revision += offsets.len() as u64;
@@ -189,9 +205,10 @@ impl Store {
 
     fn set_failure(&self, failure: Option<String>) {
         let is_new = self.progress.send_if_modified(|progress| {
-            std::mem::replace(&mut progress.failure, failure.clone()) != failure
+            let previous = std::mem::replace(&mut progress.failure, failure.clone());
+            previous != failure
         });
-        if let Some(failure) = failure.filter(|_| is_new) {
+        if is_new && let Some(failure) = failure {
             tracing::error!(target: "klog::registry", "{failure}");
         }
     }

@@ -75,8 +75,10 @@ impl Writer {
         let store = write.store;
         loop {
             let revision = store.wait_for(&|_| true).await?.revision;
-            let producer =
-                idle.take().filter(|(_, after)| *after == revision).map(|(producer, _)| producer);
+            let producer = match idle.take() {
+                Some((producer, after)) if after == revision => Some(producer),
+                _ => None,
+            };
             match write.attempt(producer).await {
                 Ok((producer, result)) => {
                     *idle = Some((producer, store.progress.borrow().revision));
@@ -88,11 +90,8 @@ impl Writer {
                     write.last_error = error;
                 }
             }
-            let _ = timeout(
-                Duration::from_millis(fastrand::u64(YIELD_MS)),
-                store.wait_for(&|progress| progress.revision > revision),
-            )
-            .await;
+            let pause = Duration::from_millis(fastrand::u64(YIELD_MS));
+            let _ = timeout(pause, store.wait_for(&|progress| progress.revision > revision)).await;
         }
     }
 }
@@ -116,6 +115,7 @@ impl PendingWrite<'_> {
         let mut topic = producer.topic(name).await?;
         topic.pin(store.cluster.topic_id(name));
         producer.begin().await?;
+
         let barrier = send(&mut topic, Key::Noop.encode().as_bytes(), None).await?;
         let progress = store.wait_for(&|progress| progress.position >= barrier).await?;
         // A read_committed consumer cannot pass an open transaction, so this one is aborted or in
@@ -123,9 +123,10 @@ impl PendingWrite<'_> {
         if progress.position != barrier {
             return Err(AttemptError::Retry(None));
         }
-        let result = match self.in_doubt.take().filter(|_| progress.unconfirmed.is_none()) {
-            Some(committed) => Ok(committed),
-            None => store.run(self.handler, self.request).await,
+
+        let result = match self.in_doubt.take() {
+            Some(committed) if progress.unconfirmed.is_none() => Ok(committed),
+            _ => store.run(self.handler, self.request).await,
         };
         let mut reply = match result {
             Ok(reply) if !reply.records.is_empty() => reply,
@@ -136,6 +137,7 @@ impl PendingWrite<'_> {
                 return Ok((producer, result));
             }
         };
+
         let mut last = barrier;
         for record in std::mem::take(&mut reply.records) {
             let other_spellings: Vec<Vec<u8>> =
@@ -145,9 +147,11 @@ impl PendingWrite<'_> {
             }
             last = send(&mut topic, record.key.encode().as_bytes(), Some(&record)).await?;
         }
+
         store.progress.send_modify(|progress| progress.unconfirmed = Some(barrier));
         self.in_doubt = Some(Reply { body: reply.body.clone(), records: Vec::new() });
         producer.commit().await?;
+
         // Once this instance has read the records, every other instance can.
         let progress = store.wait_for(&|progress| progress.position > last).await?;
         if progress.unconfirmed.is_some() {
