@@ -48,7 +48,9 @@ impl Reasons {
 
     /// Names the enclosing field in each message, for paths that hold only indexes.
     pub fn in_field(mut self, name: &str) -> Reasons {
-        self.0.iter_mut().for_each(|reason| reason.message += &format!(", in field '{name}'"));
+        for reason in &mut self.0 {
+            reason.message += &format!(", in field '{name}'");
+        }
         self
     }
 
@@ -72,7 +74,8 @@ impl Comparison {
     /// Breaks with the verdict if it is known. Otherwise the caller compares the pair and calls
     /// [`Self::leave`].
     pub fn enter(&mut self, pair: Pair) -> ControlFlow<Reasons> {
-        if !self.spend(if self.depth < DEPTH_MAX { STEPS_PER_PAIR } else { STEPS_MAX }) {
+        let steps = if self.depth < DEPTH_MAX { STEPS_PER_PAIR } else { STEPS_MAX };
+        if !self.spend(steps) {
             return ControlFlow::Break(Reasons::default());
         }
         if let Some(known) = self.verdicts.get(&pair).cloned() {
@@ -87,8 +90,14 @@ impl Comparison {
 
     pub fn leave(&mut self, pair: Pair, reasons: Reasons) -> Reasons {
         self.depth -= 1;
-        if !reasons.is_empty() && self.spend(reasons.steps()) {
-            while let Some(later) = self.compatible.pop().filter(|later| *later != pair) {
+        if reasons.is_empty() {
+            return reasons;
+        }
+        if self.spend(reasons.steps()) {
+            while let Some(later) = self.compatible.pop() {
+                if later == pair {
+                    break;
+                }
                 self.verdicts.remove(&later);
             }
             self.verdicts.insert(pair, reasons.clone());

@@ -60,10 +60,14 @@ impl<'a> Json<'a> {
     /// Sorts the keys of all objects.
     pub fn sort(&mut self) {
         if let Json::Array(items) = self {
-            items.iter_mut().for_each(Json::sort);
+            for item in items {
+                item.sort();
+            }
         } else if let Json::Object(members) = self {
             members.sort_by(|a, b| a.0.cmp(&b.0));
-            members.iter_mut().for_each(|(_, value)| value.sort());
+            for (_, value) in members {
+                value.sort();
+            }
         }
     }
 
@@ -192,6 +196,7 @@ impl<'a> Tokens<'a> {
                 "nested more than {DEPTH_MAX} levels deep"
             )));
         }
+
         if self.skip('[') {
             let mut items = Vec::new();
             while !self.skip(']') {
@@ -202,14 +207,19 @@ impl<'a> Tokens<'a> {
         if self.skip('{') {
             let mut members = Vec::new();
             while !self.skip('}') {
-                members.push((self.string()?, self.value(depth + 1)?));
+                let key = self.string()?;
+                let value = self.value(depth + 1)?;
+                members.push((key, value));
             }
             return Ok(Json::Object(members));
         }
         if self.0.starts_with('"') {
             return self.string().map(Json::String);
         }
-        Ok(match self.take(self.0.find([',', ']', '}']).unwrap_or(self.0.len())).trim_ascii_end() {
+
+        let len = self.0.find([',', ']', '}']).unwrap_or(self.0.len());
+        let token = self.take(len);
+        Ok(match token.trim_ascii_end() {
             "null" => Json::Null,
             "true" => Json::Bool(true),
             "false" => Json::Bool(false),
@@ -229,7 +239,9 @@ impl<'a> Tokens<'a> {
     /// Skips separators, and then `bracket` if it is next.
     fn skip(&mut self, bracket: char) -> bool {
         self.0 = self.0.trim_start_matches(|c| matches!(c, '\t'..=' ' | ',' | ':'));
-        self.0.strip_prefix(bracket).inspect(|rest| self.0 = rest).is_some()
+        let Some(rest) = self.0.strip_prefix(bracket) else { return false };
+        self.0 = rest;
+        true
     }
 
     fn take(&mut self, len: usize) -> &'a str {

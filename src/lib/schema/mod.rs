@@ -175,7 +175,11 @@ impl Schema {
     /// leaves `out` unchanged.
     pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
         let start = out.len();
-        self.format.decode(payload, out).inspect_err(|_| out.truncate(start))
+        let decoded = self.format.decode(payload, out);
+        if decoded.is_err() {
+            out.truncate(start);
+        }
+        decoded
     }
 
     /// Appends the payload for one JSON value to `out`. An error leaves `out` unchanged.
@@ -186,7 +190,11 @@ impl Schema {
         out: &mut Vec<u8>,
     ) -> Result<(), DataError> {
         let start = out.len();
-        self.format.encode(json, scalars, out).inspect_err(|_| out.truncate(start))
+        let encoded = self.format.encode(json, scalars, out);
+        if encoded.is_err() {
+            out.truncate(start);
+        }
+        encoded
     }
 
     fn downcast<T: Format>(&self) -> Option<&T> {

@@ -31,7 +31,9 @@ pub(super) fn text(mut json: Json, order: PropertyOrder) -> String {
 fn schema(json: &mut Json, enclosing: &str, order: PropertyOrder) {
     match json {
         Json::Array(branches) => {
-            branches.iter_mut().for_each(|branch| schema(branch, enclosing, order))
+            for branch in branches {
+                schema(branch, enclosing, order);
+            }
         }
         Json::Object(_) => object(json, enclosing, order),
         _ => shorten(json, enclosing),
@@ -52,11 +54,12 @@ fn object(json: &mut Json, enclosing: &str, order: PropertyOrder) {
         Some("map") => &["type", "values", CUSTOM],
         _ => &["type", CUSTOM],
     };
-    let name = text("name")
-        .filter(|_| keys.contains(&"name"))
-        .map(|name| split_name(name, text("namespace").unwrap_or(enclosing)));
+
+    let name = if keys.contains(&"name") { text("name") } else { None };
+    let name = name.map(|name| split_name(name, text("namespace").unwrap_or(enclosing)));
     let namespace = name.map_or(enclosing, |name| name.0).to_owned();
     let simple = name.map(|name| name.1.to_owned());
+
     let Json::Object(members) = json else { return };
     if let Some(simple) = simple {
         members.retain(|(key, _)| key != "namespace");
@@ -66,19 +69,25 @@ fn object(json: &mut Json, enclosing: &str, order: PropertyOrder) {
         }
     }
     arrange(members, keys);
+
     for (key, value) in members.iter_mut().filter(|(key, _)| keys.contains(&&**key)) {
         match (&**key, value) {
             ("type" | "items" | "values", value) => schema(value, &namespace, order),
             ("fields", Json::Array(fields)) => {
-                fields.iter_mut().for_each(|json| field(json, &namespace, order))
+                for json in fields {
+                    field(json, &namespace, order);
+                }
             }
             ("aliases", Json::Array(aliases)) => {
-                aliases.iter_mut().for_each(|alias| shorten(alias, &namespace));
+                for alias in aliases.iter_mut() {
+                    shorten(alias, &namespace);
+                }
                 sort_aliases(aliases, order);
             }
             _ => (),
         }
     }
+
     if let [(_, type_name)] = members.as_slice() {
         *json = type_name.clone();
     }
@@ -107,10 +116,13 @@ fn arrange(members: &mut Vec<Member>, keys: &[&str]) {
         _ => false,
     };
     let mut seen = HashSet::new();
-    members.reverse();
-    members.retain(|(key, value)| {
-        seen.insert(key.clone()) && !(is_default(key, value) && position(key).is_some())
-    });
+    for (key, value) in std::mem::take(members).into_iter().rev() {
+        let is_last = seen.insert(key.clone());
+        let states_default = is_default(&key, &value) && position(&key).is_some();
+        if is_last && !states_default {
+            members.push((key, value));
+        }
+    }
     members.reverse();
     members.sort_by_key(|(key, _)| position(key).or_else(|| position(CUSTOM)));
 }

@@ -32,6 +32,7 @@ impl Checker<'_> {
         if let ControlFlow::Break(known) = self.comparison.enter((reader_id, writer_id)) {
             return known;
         }
+
         let reader = self.reader.get(reader_id);
         let writer = self.writer.get(writer_id);
         let mut reasons = Reasons::default();
@@ -46,6 +47,7 @@ impl Checker<'_> {
                 ),
             );
         }
+
         match (reader, writer) {
             (_, Type::Union(union)) => {
                 self.comparison.spend(union.branches.len());

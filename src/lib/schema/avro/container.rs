@@ -96,6 +96,7 @@ impl<R: Read> ContainerReader<R> {
             Some(header) => self.block = input.block(header)?,
             None => self.header = Some(input.header()?),
         }
+
         let consumed = self.unparsed.len() - input.0.len();
         self.unparsed.drain(..consumed);
         Ok(())
@@ -137,7 +138,8 @@ impl<R: Read> Read for ContainerReader<R> {
                     return Err(self.error(&too_large()));
                 }
                 Err(ParseError::Incomplete) => {
-                    if !self.fill()? {
+                    let has_more = self.fill()?;
+                    if !has_more {
                         let is_complete = self.header.is_some() && self.unparsed.is_empty();
                         return if is_complete {
                             Ok(0)
@@ -167,13 +169,16 @@ impl<'a> Input<'a> {
                 let _block_bytes = self.long()?;
             }
             for _ in 0..count.unsigned_abs() {
-                match (self.bytes()?, self.bytes()?) {
-                    (b"avro.schema", value) => schema = value,
-                    (b"avro.codec", value) => codec = value,
+                let key = self.bytes()?;
+                let value = self.bytes()?;
+                match key {
+                    b"avro.schema" => schema = value,
+                    b"avro.codec" => codec = value,
                     _ => {}
                 }
             }
         }
+
         let sync_marker = self.take(SYNC_BYTES)?.to_vec();
         let codec = match codec {
             b"null" => Codec::Null,
@@ -188,6 +193,7 @@ impl<'a> Input<'a> {
                 )));
             }
         };
+
         let schema = AvroSchema::parse(&String::from_utf8_lossy(schema), &[], Origin::Registered);
         Ok(Header {
             schema: schema.map_err(|error| invalid(format!("the schema is invalid: {error}")))?,

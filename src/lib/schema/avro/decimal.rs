@@ -126,7 +126,10 @@ impl Decimal {
 fn negate(bytes: &mut [u8]) {
     let mut carry = true;
     for byte in bytes.iter_mut().rev() {
-        (*byte, carry) = (!*byte).overflowing_add(u8::from(carry));
+        let inverted = !*byte;
+        let (sum, overflows) = inverted.overflowing_add(u8::from(carry));
+        *byte = sum;
+        carry = overflows;
     }
 }
 
@@ -140,7 +143,7 @@ fn convert<const FROM: u32, const TO: u32>(
         for place in &mut converted {
             carry += u32::from(*place) * FROM;
             *place = (carry % TO) as u8;
-            carry = carry / TO;
+            carry /= TO;
         }
         while carry > 0 {
             converted.push((carry % TO) as u8);

@@ -41,7 +41,12 @@ pub(super) fn decode_first(
 /// Reads the content of a `big-decimal`: the unscaled value as `bytes`, then the scale as an `int`.
 pub(super) fn big_decimal(bytes: &[u8]) -> Option<Decimal> {
     let mut input = Input(bytes);
-    Decimal::from_bytes(input.bytes().ok()?, input.int().ok()?).filter(|_| input.0.is_empty())
+    let unscaled = input.bytes().ok()?;
+    let scale = input.int().ok()?;
+    if !input.0.is_empty() {
+        return None;
+    }
+    Decimal::from_bytes(unscaled, scale)
 }
 
 enum Failure {
@@ -190,7 +195,11 @@ fn write_name(name: &str, out: &mut Vec<u8>) {
 }
 
 fn write_integer(value: i64, temporal: Option<Temporal>, out: &mut Vec<u8>) {
-    if temporal.and_then(|temporal| temporal.write(value, out)).is_none() {
+    let written = match temporal {
+        Some(temporal) => temporal.write(value, out),
+        None => None,
+    };
+    if written.is_none() {
         write_scalar(value, out);
     }
 }
@@ -236,7 +245,9 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
         Binary::Uuid => {
             out.push(b'"');
             for (at, byte) in bytes.iter().enumerate() {
-                out.extend(matches!(at, 4 | 6 | 8 | 10).then_some(b'-'));
+                if matches!(at, 4 | 6 | 8 | 10) {
+                    out.push(b'-');
+                }
                 out.extend(hex(*byte));
             }
             out.push(b'"');
@@ -315,6 +326,10 @@ impl<'a> Input<'a> {
             }
             *left = count.unsigned_abs();
         }
-        Ok(left.checked_sub(1).inspect(|rest| *left = *rest).is_some())
+        if *left == 0 {
+            return Ok(false);
+        }
+        *left -= 1;
+        Ok(true)
     }
 }

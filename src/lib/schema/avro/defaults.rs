@@ -33,10 +33,8 @@ impl Defaults<'_> {
         }
         // A default that needs itself never ends.
         self.verdicts.insert(key, false);
-        let is_valid = match (
-            field.default.as_deref().and_then(|text| Json::parse(text).ok()),
-            self.schema.get(field.type_id),
-        ) {
+        let default = field.default.as_deref().and_then(|text| Json::parse(text).ok());
+        let is_valid = match (default, self.schema.get(field.type_id)) {
             (None, _) => false,
             // This is how Java writes NaN and the infinities.
             (Some(Json::String(text)), Type::Float | Type::Double) => text.parse::<f64>().is_ok(),
@@ -51,6 +49,7 @@ impl Defaults<'_> {
         if self.steps > STEPS_MAX || depth > DEPTH_MAX {
             return false;
         }
+
         let schema = self.schema;
         let depth = depth + 1;
         match (schema.get(id), value) {

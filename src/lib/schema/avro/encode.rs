@@ -58,14 +58,16 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn value(&mut self, id: TypeId, json: &Json, source: Source, depth: usize) -> Result {
-        self.limit.check(self.out, depth).inspect_err(|_| self.steps_left = 0)?;
-        self.spend(
-            1 + if let Json::Number(text) = json {
-                text.len()
-            } else {
-                json.as_str().map_or(0, str::len)
-            } / 8,
-        )?;
+        if let Err(error) = self.limit.check(self.out, depth) {
+            self.steps_left = 0;
+            return Err(error);
+        }
+        let text_len = match json {
+            Json::Number(text) => text.len(),
+            _ => json.as_str().map_or(0, str::len),
+        };
+        self.spend(1 + text_len / 8)?;
+
         let avro_type = self.schema.get(id);
         match (avro_type, json) {
             (Type::Union(union), _) => self.union(avro_type, union, json, source, depth + 1),
@@ -85,11 +87,16 @@ impl Encoder<'_> {
                         .map_err(|error| error.in_field(key))
                 })
             }
-            _ if scalar(avro_type, json, source, self.out).is_some() => Ok(()),
-            _ => match embedded_json(json, source) {
-                Some(embedded) => self.value(id, &embedded, Source::Json, depth),
-                None => Err(self.mismatch(avro_type, json, source)),
-            },
+            _ => {
+                let written = scalar(avro_type, json, source, self.out);
+                if written.is_some() {
+                    return Ok(());
+                }
+                match embedded_json(json, source) {
+                    Some(embedded) => self.value(id, &embedded, Source::Json, depth),
+                    None => Err(self.mismatch(avro_type, json, source)),
+                }
+            }
         }
     }
 
@@ -117,9 +124,8 @@ impl Encoder<'_> {
         for (at, (key, value)) in members.iter().enumerate() {
             self.spend(1 + key.len() / 8)?;
             let is_in_order = record.fields.get(at).is_some_and(|field| field.name == *key);
-            let Some(at) =
-                is_in_order.then_some(at).or_else(|| record.by_name.get(&**key).copied())
-            else {
+            let position = if is_in_order { Some(at) } else { record.by_name.get(&**key).copied() };
+            let Some(at) = position else {
                 return Err(DataError::new(
                     format!("a field of record {}", excerpt(name)),
                     UNKNOWN_FIELD,
@@ -130,6 +136,7 @@ impl Encoder<'_> {
                 return Err(DataError::new("one value", "a duplicate key").in_field(key));
             }
         }
+
         for (field, value) in record.fields.iter().zip(values) {
             let takes_empty = matches!(
                 self.schema.get(field.type_id),
@@ -176,25 +183,22 @@ impl Encoder<'_> {
         {
             return self.branch(union, *null, &Json::Null, source, depth)?;
         }
+
         let mut errors = Vec::new();
         // In a nullable text column, a cell that looks like a wrapper is still text.
-        let embedded = embedded_json(json, source)
-            .filter(|_| union.branches.len() > 2 || !union.by_label.contains_key("null"));
+        let is_only_nullable = union.branches.len() <= 2 && union.by_label.contains_key("null");
+        let embedded = if is_only_nullable { None } else { embedded_json(json, source) };
         if let [(label, inner)] = embedded.as_ref().unwrap_or(json).members()
             && source != Source::Default
             && let Some(at) = union.by_label.get(&**label)
         {
-            match self.branch(
-                union,
-                *at,
-                inner,
-                if inner.as_str().is_some() { Source::Wrapped } else { Source::Json },
-                depth,
-            )? {
+            let source = if inner.as_str().is_some() { Source::Wrapped } else { Source::Json };
+            match self.branch(union, *at, inner, source, depth)? {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(error),
             }
         }
+
         let source = if source == Source::Json && json.as_str().is_some() {
             Source::Unwrapped
         } else {
@@ -219,6 +223,7 @@ impl Encoder<'_> {
                 Err(_) => (),
             }
         }
+
         // The branch that knows the fields and matches most deeply is probably the intended one.
         let closest = errors.into_iter().rev().max_by_key(|error| {
             (error.path.matches(['.', '[']).count(), error.found != UNKNOWN_FIELD)
@@ -267,7 +272,11 @@ impl Encoder<'_> {
         write_long(at as i64, self.out);
         match self.value(union.branches[at].type_id, json, source, depth) {
             Err(error) if self.steps_left == 0 => Err(error),
-            result => Ok(result.inspect_err(|_| self.out.truncate(start))),
+            Err(error) => {
+                self.out.truncate(start);
+                Ok(Err(error))
+            }
+            Ok(()) => Ok(Ok(())),
         }
     }
 
@@ -301,6 +310,7 @@ impl Encoder<'_> {
                 format!("{} ({doubt})", json.describe()),
             );
         }
+
         let is_decimal = matches!(expected, Type::Bytes(_) | Type::Fixed(..))
             && expected.json_kind() == JsonKind::Number;
         let hint = match json.as_str() {
@@ -338,23 +348,28 @@ fn kind_of(json: &Json) -> JsonKind {
     }
 }
 
+/// Returns the text of a CSV cell, and `None` for any other value.
+fn cell_text<'a>(json: &'a Json, source: Source) -> Option<&'a str> {
+    if source == Source::Cell { json.as_str() } else { None }
+}
+
 fn is_empty_cell(json: &Json, source: Source) -> bool {
     source == Source::Cell && json.as_str() == Some("")
 }
 
 /// Parses a CSV cell that holds an array or an object.
 fn embedded_json<'a>(json: &'a Json, source: Source) -> Option<Json<'a>> {
-    Json::parse(
-        json.as_str()
-            .filter(|cell| source == Source::Cell && cell.trim_start().starts_with(['[', '{']))?,
-    )
-    .ok()
+    let cell = cell_text(json, source)?;
+    if !cell.trim_start().starts_with(['[', '{']) {
+        return None;
+    }
+    Json::parse(cell).ok()
 }
 
 /// Writes a value of a type that contains no other types. Returns `None` and writes nothing if it
 /// does not match.
 fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> Option<()> {
-    let cell = json.as_str().filter(|_| source == Source::Cell).map(str::trim);
+    let cell = cell_text(json, source).map(str::trim);
     let number = numeral(json, source);
     let integer = |temporal: &Option<Temporal>| {
         let count = || {
@@ -365,6 +380,7 @@ fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> O
         temporal.and_then(|temporal| temporal.parse(json.as_str()?.trim())).or_else(count)
     };
     let non_finite = json.as_str().filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"));
+
     match (avro_type, json) {
         (Type::Null, Json::Null) => (),
         (Type::Boolean, Json::Bool(value)) => out.push(u8::from(*value)),
@@ -375,24 +391,18 @@ fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> O
         (Type::Int(temporal), _) => write_long(i32::try_from(integer(temporal)?).ok()?.into(), out),
         (Type::Long(temporal), _) => write_long(integer(temporal)?, out),
         (Type::Float, _) => {
-            out.extend(
-                non_finite
-                    .or(number)?
-                    .parse::<f32>()
-                    .ok()
-                    .filter(|value| value.is_finite() || non_finite.is_some())?
-                    .to_le_bytes(),
-            );
+            let value: f32 = non_finite.or(number)?.parse().ok()?;
+            if !value.is_finite() && non_finite.is_none() {
+                return None;
+            }
+            out.extend(value.to_le_bytes());
         }
         (Type::Double, _) => {
-            out.extend(
-                non_finite
-                    .or(number)?
-                    .parse::<f64>()
-                    .ok()
-                    .filter(|value| value.is_finite() || non_finite.is_some())?
-                    .to_le_bytes(),
-            );
+            let value: f64 = non_finite.or(number)?.parse().ok()?;
+            if !value.is_finite() && non_finite.is_none() {
+                return None;
+            }
+            out.extend(value.to_le_bytes());
         }
         (Type::String, Json::String(text)) => write_bytes(text.as_bytes(), out),
         (Type::Enum(_, enumeration), Json::String(symbol)) => {
@@ -409,11 +419,7 @@ fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> O
 
 /// Returns the text of a JSON number or a CSV cell.
 fn numeral<'a>(json: &'a Json, source: Source) -> Option<&'a str> {
-    if let Json::Number(text) = json {
-        Some(text)
-    } else {
-        json.as_str().filter(|_| source == Source::Cell).map(str::trim)
-    }
+    if let Json::Number(text) = json { Some(text) } else { cell_text(json, source).map(str::trim) }
 }
 
 fn exact_integer(text: &str) -> Option<i64> {
@@ -450,6 +456,7 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
             }
             Binary::BigDecimal => big_decimal(raw).is_some(),
         });
+
     if matches!(logical, Binary::Plain | Binary::InvalidDecimal)
         || (source == Source::Default && raw.is_some())
     {
@@ -461,6 +468,7 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
             source == Source::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~'))
         });
     }
+
     // The string may be text or the bytes of Avro's JSON encoding, where "12" is 125.94 at scale 2.
     // If in doubt, it is rejected.
     let has_fraction =

@@ -32,6 +32,7 @@ pub(super) fn of(schema: &AvroSchema) -> String {
     let mut reached = vec![schema.root];
     let mut positions = HashMap::from([(schema.root, 0)]);
     let mut lines = Vec::new();
+
     while let Some(&id) = reached.get(lines.len()) {
         let mut position = |child: TypeId| {
             *positions.entry(child).or_insert_with(|| {
@@ -42,15 +43,20 @@ pub(super) fn of(schema: &AvroSchema) -> String {
         let parts: Vec<String> = match schema.get(id) {
             Type::Array(child) | Type::Map(child) => vec![position(*child).to_string()],
             Type::Union(union) => {
-                union.branches.iter().map(|branch| position(branch.type_id).to_string()).collect()
+                let mut parts = Vec::new();
+                for branch in &union.branches {
+                    parts.push(position(branch.type_id).to_string());
+                }
+                parts
             }
-            Type::Record(_, record) => record
-                .fields
-                .iter()
-                .map(|field| {
-                    format!("{:?} {} {}", field.name, position(field.type_id), field.attributes)
-                })
-                .collect(),
+            Type::Record(_, record) => {
+                let mut parts = Vec::new();
+                for field in &record.fields {
+                    let at = position(field.type_id);
+                    parts.push(format!("{:?} {at} {}", field.name, field.attributes));
+                }
+                parts
+            }
             Type::Enum(_, enumeration) => enumeration.symbols.clone(),
             Type::Fixed(_, size, _) => vec![size.to_string()],
             Type::Null
@@ -94,18 +100,18 @@ pub(super) fn field_attributes(json: &Json, field_type: &Type, aliases: &[String
     let mut attributes = custom(json, FIELD_KEYS);
     attributes.insert("aliases", format!("{:?}", BTreeSet::from_iter(aliases)));
     attributes.insert("order", text("order").unwrap_or("ascending").to_lowercase());
-    attributes.extend(text("doc").map(|doc| ("doc", doc.to_owned())));
+    if let Some(doc) = text("doc") {
+        attributes.insert("doc", doc.to_owned());
+    }
     if matches!(field_type, Type::Float | Type::Double) {
         let number = if let Some(Json::Number(number)) = json.get("default") {
             Some(*number)
         } else {
             text("default")
         };
-        attributes.extend(
-            number
-                .and_then(|number| number.parse::<f64>().ok())
-                .map(|number| ("default", format!("{number:?}"))),
-        );
+        if let Some(Ok(number)) = number.map(str::parse::<f64>) {
+            attributes.insert("default", format!("{number:?}"));
+        }
     }
     format!("{attributes:?}")
 }

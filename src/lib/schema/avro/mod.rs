@@ -47,11 +47,12 @@ impl AvroSchema {
     ) -> Result<AvroSchema, SchemaError> {
         let mut parser = parse::Parser::new();
         for reference in references {
-            Json::parse_schema(&without_comments(&reference.text))
-                .and_then(|json| parser.document(&json, Origin::Registered))
-                .map_err(|error| {
-                    error.within(format_args!("reference '{}'", excerpt(&reference.name)))
-                })?;
+            let within = |error: SchemaError| {
+                error.within(format_args!("reference '{}'", excerpt(&reference.name)))
+            };
+            let text = without_comments(&reference.text);
+            let json = Json::parse_schema(&text).map_err(within)?;
+            parser.document(&json, Origin::Registered).map_err(within)?;
         }
         let text = without_comments(text);
         let json = Json::parse_schema(&text)?;
@@ -148,19 +149,19 @@ impl Schema {
     pub fn check_defaults(&self) -> Result<(), SchemaError> {
         let Some(schema) = self.downcast::<AvroSchema>() else { return Ok(()) };
         let mut defaults = defaults::Defaults::new(schema);
-        let mut fields = schema.types.iter().flat_map(|known| {
+        let fields = schema.types.iter().flat_map(|known| {
             if let Type::Record(_, record) = known { &record.fields[..] } else { &[] }
         });
-        fields.find(|field| field.default.is_some() && !defaults.is_valid(field)).map_or(
-            Ok(()),
-            |field| {
+        for field in fields {
+            if field.default.is_some() && !defaults.is_valid(field) {
                 let expected = schema.describe(schema.get(field.type_id));
-                Err(SchemaError::new(format!(
+                return Err(SchemaError::new(format!(
                     "the default of field '{}' is not a valid {expected}",
                     excerpt(&field.name)
-                )))
-            },
-        )
+                )));
+            }
+        }
+        Ok(())
     }
 }
 

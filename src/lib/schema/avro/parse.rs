@@ -118,6 +118,7 @@ impl Parser {
                 excerpt(&full)
             )));
         }
+
         let name = Name { full: full.clone(), aliases: aliases(json)? };
         let parsed = match kind {
             "enum" => Type::Enum(
@@ -134,6 +135,7 @@ impl Parser {
             }
             _ => Type::Record(name, Record::default()),
         };
+
         let id = self.push(json, parsed);
         // The name is defined before the fields are parsed, because they may refer to it.
         self.by_name.insert(full.clone(), id);
@@ -151,10 +153,10 @@ impl Parser {
         for field in array(json, "fields")? {
             let name = string(field, "name")
                 .map_err(|error| error.within(format_args!("field {}", fields.len() + 1)))?;
-            fields.push(
-                self.field(name, field, namespace)
-                    .map_err(|error| error.within(format_args!("field '{}'", excerpt(name))))?,
-            );
+            let parsed = self
+                .field(name, field, namespace)
+                .map_err(|error| error.within(format_args!("field '{}'", excerpt(name))))?;
+            fields.push(parsed);
         }
         Ok(Record {
             by_name: index("field", fields.iter().map(|field| field.name.as_str()))?,
@@ -164,7 +166,8 @@ impl Parser {
 
     fn field(&mut self, name: &str, json: &Json, namespace: &str) -> Result<Field> {
         check_name(name, self.origin)?;
-        if let Some(order) = json.get("order").filter(|_| self.origin == Origin::New)
+        if self.origin == Origin::New
+            && let Some(order) = json.get("order")
             && !matches!(
                 order.as_str().map(str::to_lowercase).as_deref(),
                 Some("ascending" | "descending" | "ignore")
@@ -194,7 +197,9 @@ impl Parser {
         }
         let kind = |id: TypeId| self.types[id].json_kind() as usize;
         let mut kind_counts = [0; 6];
-        ids.iter().for_each(|id| kind_counts[kind(*id)] += 1);
+        for id in &ids {
+            kind_counts[kind(*id)] += 1;
+        }
         let mut preference: Vec<usize> = (0..ids.len()).collect();
         preference.order_by_key(|at| rank(&self.types[ids[*at]]));
         Ok(Type::Union(Union {
@@ -269,7 +274,9 @@ fn digits_count(json: &Json) -> Option<usize> {
 
 fn enumeration(json: &Json, origin: Origin) -> Result<Enum> {
     let symbols = names(json, "symbols")?;
-    symbols.iter().try_for_each(|symbol| check_name(symbol, origin))?;
+    for symbol in &symbols {
+        check_name(symbol, origin)?;
+    }
     let by_name = index("symbol", symbols.iter().map(String::as_str))?;
     let has_default = match json.get("default") {
         Some(Json::String(symbol)) if by_name.contains_key(&**symbol) => true,

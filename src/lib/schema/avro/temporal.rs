@@ -132,6 +132,7 @@ impl Temporal {
         if date.year() < 0 || (self.kind == Kind::Time && date != EPOCH) {
             return None;
         }
+
         if self.kind != Kind::Time {
             write_part(b'"', date.year().into(), 4, out);
             write_part(b'-', date.month().into(), 2, out);
@@ -152,7 +153,10 @@ impl Temporal {
         let elapsed = if self.kind == Kind::Time {
             let is_plain = text.contains(':')
                 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b':' | b'.'));
-            text.parse::<Time>().ok().filter(|_| is_plain)?.duration_since(Time::midnight())
+            if !is_plain {
+                return None;
+            }
+            text.parse::<Time>().ok()?.duration_since(Time::midnight())
         } else {
             let pieces = Pieces::parse(text).ok()?;
             let offset = pieces.to_numeric_offset();
@@ -165,10 +169,10 @@ impl Temporal {
         };
         let unit_nanos = 10_i128.pow(9 - self.fraction_digits)
             * if self.kind == Kind::Date { DAY_SECONDS.into() } else { 1 };
-        (elapsed.as_nanos() / unit_nanos)
-            .try_into()
-            .ok()
-            .filter(|_| elapsed.as_nanos() % unit_nanos == 0)
+        if elapsed.as_nanos() % unit_nanos != 0 {
+            return None;
+        }
+        (elapsed.as_nanos() / unit_nanos).try_into().ok()
     }
 }
 
@@ -177,7 +181,7 @@ fn write_part(separator: u8, mut value: i64, width: usize, out: &mut Vec<u8>) {
     let mut text = [separator; 10];
     for digit in text[1..=width].iter_mut().rev() {
         *digit = b'0' + (value % 10) as u8;
-        value = value / 10;
+        value /= 10;
     }
     out.extend_from_slice(&text[..=width]);
 }

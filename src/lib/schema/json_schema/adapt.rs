@@ -34,6 +34,7 @@ pub(super) fn adapt(document: &mut Value) {
             java_pattern::translate(pattern).unwrap_or_else(|| pattern.to_owned())
         });
         adapt_lists(schema);
+
         let lacks_bound =
             |keyword: &str| !schema.contains_key(&keyword["exclusive".len()..].to_lowercase());
         let is_meaningless = |keyword: &str, value: &Value| match keyword {
@@ -49,6 +50,7 @@ pub(super) fn adapt(document: &mut Value) {
             .map(|(key, _)| key.clone())
             .collect();
         schema.retain(|keyword, _| !meaningless.contains(keyword));
+
         if let Some(Value::String(reference)) = schema.get_mut("$ref")
             && let Some((document, fragment)) = reference.split_once('#')
         {
@@ -103,12 +105,15 @@ fn adapt_lists(schema: &mut Keywords) {
         match (keyword.as_str(), value) {
             ("required" | "type" | "enum", list) => deduplicate(list),
             ("dependencies" | "dependentRequired", Value::Object(lists)) => {
-                lists.values_mut().for_each(deduplicate);
+                for list in lists.values_mut() {
+                    deduplicate(list);
+                }
                 lists.retain(|_, list| !is_empty(list));
             }
             _ => (),
         }
     }
+
     for keyword in ["required", "allOf", "prefixItems", "items", "type", "enum", "anyOf", "oneOf"] {
         if !schema.get(keyword).is_some_and(is_empty) {
             continue;
@@ -126,14 +131,22 @@ fn adapt_lists(schema: &mut Keywords) {
 fn deduplicate(list: &mut Value) {
     let mut seen = HashSet::new();
     if let Value::Array(items) = list {
-        items.retain(|item| seen.insert(item.to_string()));
+        for item in std::mem::take(items) {
+            if seen.insert(item.to_string()) {
+                items.push(item);
+            }
+        }
     }
 }
 
 /// Also visits objects under unknown keywords, because a `$ref` can point at them.
 fn for_each_schema(value: &mut Value, visit: &mut dyn FnMut(&mut Keywords)) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| for_each_schema(item, visit)),
+        Value::Array(items) => {
+            for item in items {
+                for_each_schema(item, visit);
+            }
+        }
         Value::Object(schema) => {
             visit(schema);
             for (keyword, value) in schema {
@@ -143,7 +156,11 @@ fn for_each_schema(value: &mut Value, visit: &mut dyn FnMut(&mut Keywords)) {
                         "properties" | "patternProperties" | "definitions" | "$defs"
                         | "dependencies" | "dependentSchemas",
                         Value::Object(by_name),
-                    ) => by_name.values_mut().for_each(|member| for_each_schema(member, visit)),
+                    ) => {
+                        for member in by_name.values_mut() {
+                            for_each_schema(member, visit);
+                        }
+                    }
                     (_, value) => for_each_schema(value, visit),
                 }
             }

@@ -65,8 +65,11 @@ fn typed_cell<'a>(schemas: &[&Node], cell: &'a Json) -> Option<Json<'a>> {
         _ if types.is_empty() || types.contains("string") => None,
         Some("") => return None,
         Some(text) => {
-            let boolean =
-                boolean_cell(text.trim()).filter(|_| types.contains("boolean")).map(Json::Bool);
+            let boolean = if types.contains("boolean") {
+                boolean_cell(text.trim()).map(Json::Bool)
+            } else {
+                None
+            };
             let parsed = Json::parse(text).ok();
             if types.contains("integer") || types.contains("number") {
                 parsed.or(boolean)

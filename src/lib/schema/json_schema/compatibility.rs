@@ -162,6 +162,7 @@ impl<'a> Checker<'a> {
         if let ControlFlow::Break(known) = self.comparison.enter((reader, writer)) {
             return known;
         }
+
         let reasons = match (self.shapes.get(reader), self.shapes.get(writer)) {
             (Shape::Any, _) | (_, Shape::Never) | (Shape::Conditional, Shape::Conditional) => {
                 Reasons::default()
@@ -311,10 +312,12 @@ impl<'a> Checker<'a> {
             if !self.comparison.spend(name.len() / BYTES_PER_STEP) {
                 return;
             }
-            let model = match required.contains(name.as_str()) {
-                true if reader.has_default_for(name) => &DEFAULTED_PROPERTIES,
-                true => &REQUIRED_PROPERTIES,
-                false => &PROPERTIES,
+            let model = if !required.contains(name.as_str()) {
+                &PROPERTIES
+            } else if reader.has_default_for(name) {
+                &DEFAULTED_PROPERTIES
+            } else {
+                &REQUIRED_PROPERTIES
             };
             let reader = self.property(reader, name);
             let writer = self.property(writer, name);
@@ -323,6 +326,7 @@ impl<'a> Checker<'a> {
                 self.slots(model, reader, writer),
             );
         }
+
         let reader = Slot::additional(reader, &PROPERTIES);
         let writer = Slot::additional(writer, &PROPERTIES);
         reasons.nest("/additionalProperties", self.slots(&PROPERTIES, reader, writer));
@@ -333,10 +337,12 @@ impl<'a> Checker<'a> {
             return Slot::declared(shape);
         }
         self.comparison.spend(schema.node.edges.len());
-        match schema.keyed("patternProperties").find(|(pattern, _)| self.may_match(pattern, name)) {
-            Some((_, shape)) => Slot { shape, is_declared: false },
-            None => Slot::additional(schema, &PROPERTIES),
+        for (pattern, shape) in schema.keyed("patternProperties") {
+            if self.may_match(pattern, name) {
+                return Slot { shape, is_declared: false };
+            }
         }
+        Slot::additional(schema, &PROPERTIES)
     }
 
     /// A pattern that needs backtracking or too much memory counts as a match.
@@ -346,14 +352,12 @@ impl<'a> Checker<'a> {
         } else {
             STEPS_PER_PATTERN + pattern.len()
         };
+        if !self.comparison.spend(steps + name.len()) {
+            return true;
+        }
         let compile = || RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build().ok();
-        !self.comparison.spend(steps + name.len())
-            || self
-                .patterns
-                .entry(pattern)
-                .or_insert_with(compile)
-                .as_ref()
-                .is_none_or(|regex| regex.is_match(name))
+        let regex = self.patterns.entry(pattern).or_insert_with(compile);
+        regex.as_ref().is_none_or(|regex| regex.is_match(name))
     }
 
     fn items(&mut self, reader: Subschema, writer: Subschema, reasons: &mut Reasons) {
@@ -375,7 +379,8 @@ impl<'a> Checker<'a> {
             let writer = writers.next().map_or(writer_rest, Slot::declared);
             let inner = self.slots(&ITEMS, reader, writer);
             if !reader.is_declared && !writer.is_declared {
-                return reasons.nest("/additionalItems", inner);
+                reasons.nest("/additionalItems", inner);
+                return;
             }
             reasons.nest(format_args!("/items/{at}"), inner);
         }
@@ -424,6 +429,7 @@ impl<'a> Checker<'a> {
             ),
             _ => return None,
         };
+
         let is_allowed =
             self.policy == CompatibilityPolicy::Lenient && LENIENT_CHANGES.contains(&kind);
         Some(if is_allowed { Reasons::default() } else { Reasons::one(kind, message) })
@@ -442,6 +448,7 @@ impl<'a> Checker<'a> {
                 ),
             }
         }
+
         for (name, needed) in
             reader.node.keywords["dependentRequired"].as_object().into_iter().flatten()
         {
@@ -472,6 +479,7 @@ fn constraints(type_name: &str, reader: &Value, writer: &Value) -> Reasons {
         if matches!(new, Value::Null | Value::Bool(false)) || new == old || is_relaxed(new, old) {
             continue;
         }
+
         let kind = if keyword == "multipleOf" && divides(old, new) {
             "MULTIPLE_OF_EXPANDED"
         } else {
@@ -504,6 +512,7 @@ fn required(reader: Subschema, writer: Subschema, shapes: &Shapes, reasons: &mut
         .iter()
         .filter(|name| !given.contains(name))
         .filter_map(Value::as_str);
+
     for name in
         added.filter(|name| reader.property(name).is_some() && !reader.has_default_for(name))
     {

@@ -146,25 +146,27 @@ impl Estimator<'_> {
                     + node.edges.len()
             }
         };
-        self.budget = self.budget.checked_sub(own).filter(|_| depth < DEPTH_MAX)?;
+        if depth >= DEPTH_MAX {
+            return None;
+        }
+        self.budget = self.budget.checked_sub(own)?;
+
         let has_unevaluated = node.edges.iter().any(|edge| edge.keyword.starts_with("unevaluated"));
         let mut cost = Cost { total: own, height: 1, repeats: 0 };
         let mut add = |inner: Cost, repeats: usize| {
-            cost.total =
-                cost.total.saturating_add(inner.total.saturating_mul(if has_unevaluated {
-                    1 + repeats
-                } else {
-                    1
-                }));
+            let times = if has_unevaluated { 1 + repeats } else { 1 };
+            cost.total = cost.total.saturating_add(inner.total.saturating_mul(times));
             cost.height = cost.height.max(inner.height + 1);
             cost.repeats = cost.repeats.max(repeats);
         };
+
         let members = || value.as_object().into_iter().flatten();
         for (key, member) in members() {
             if let Some(property) = node.properties.get(key) {
                 add(self.visit(*property, member, depth + 1)?, 0);
             }
         }
+
         for edge in &node.edges {
             match edge.target {
                 Target::SameValue => {

@@ -44,11 +44,10 @@ impl Documents {
         if origin == Origin::New {
             check_meta_schema(&root)?;
             let mut anchors = HashSet::new();
-            parsed
-                .iter()
-                .map(|(_, value)| value)
-                .chain([&root])
-                .try_for_each(|document| check_anchors(document, &mut anchors))?;
+            for (_, document) in &parsed {
+                check_anchors(document, &mut anchors)?;
+            }
+            check_anchors(&root, &mut anchors)?;
         }
         let draft = Draft::Draft7.detect(&root);
         let base = uri::from_str(without_fragment(draft.id_of(&root).unwrap_or_default()))
@@ -101,14 +100,15 @@ impl Retrieve for Retriever {
             });
             matching.max_by_key(|(_, path)| path.len()).map(|(at, _)| at)
         };
+
         let at = match (by_name.or_else(by_id).or_else(by_suffix), self.origin) {
             (Some(at), _) => at,
             (None, Origin::Registered) => return Ok(opaque(uri.as_str())),
             (None, Origin::New) => return Err("not among the references".into()),
         };
-        if self.uses[at].fetch_add(1, Ordering::Relaxed) >= URIS_PER_REFERENCE_MAX
-            || uri.as_str().len() > URI_BYTES_MAX
-        {
+
+        let earlier_uses = self.uses[at].fetch_add(1, Ordering::Relaxed);
+        if earlier_uses >= URIS_PER_REFERENCE_MAX || uri.as_str().len() > URI_BYTES_MAX {
             return Err("the reference has too many or too long URIs".into());
         }
         Ok(self.references[at].1.clone())
@@ -147,16 +147,27 @@ fn check_meta_schema(document: &Value) -> Result<(), SchemaError> {
 fn check_anchors(value: &Value, seen: &mut HashSet<String>) -> Result<(), SchemaError> {
     let anchor =
         value["$dynamicAnchor"].as_str().or((value["$recursiveAnchor"] == true).then_some(""));
-    if anchor.is_some_and(|anchor| !seen.insert(anchor.to_owned())) {
-        return Err(SchemaError::new(
-            "overriding a $dynamicAnchor or $recursiveAnchor is not supported; use $ref",
-        ));
-    }
-    match value {
-        Value::Array(items) => items.iter().try_for_each(|item| check_anchors(item, seen)),
-        Value::Object(members) => {
-            members.values().try_for_each(|member| check_anchors(member, seen))
+    if let Some(anchor) = anchor {
+        let is_new = seen.insert(anchor.to_owned());
+        if !is_new {
+            return Err(SchemaError::new(
+                "overriding a $dynamicAnchor or $recursiveAnchor is not supported; use $ref",
+            ));
         }
-        _ => Ok(()),
     }
+
+    match value {
+        Value::Array(items) => {
+            for item in items {
+                check_anchors(item, seen)?;
+            }
+        }
+        Value::Object(members) => {
+            for member in members.values() {
+                check_anchors(member, seen)?;
+            }
+        }
+        _ => (),
+    }
+    Ok(())
 }

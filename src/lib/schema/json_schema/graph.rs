@@ -98,9 +98,10 @@ impl Node {
         let members = value.as_object().into_iter().flatten();
         let keyword = match keyword {
             "properties" => {
-                return self
-                    .properties
-                    .extend(members.map(|(name, value)| (name.clone(), child(value))));
+                for (name, value) in members {
+                    self.properties.insert(name.clone(), child(value));
+                }
+                return;
             }
             "definitions" | "$defs" | "description" | "examples" => return,
             "items" if value.is_array() => "prefixItems",
@@ -108,6 +109,7 @@ impl Node {
             "dependencies" | "dependentRequired" => "dependentSchemas",
             other => other,
         };
+
         let known = APPLICATORS.iter().find_map(|(target, names)| {
             Some((*target, *names.iter().find(|name| **name == keyword)?))
         });
@@ -115,17 +117,24 @@ impl Node {
             self.keywords[keyword] = value.clone();
             return;
         };
+
         let mut link = |key: &str, value| {
             self.edges.push(Edge { keyword, key: key.to_owned(), target, node: child(value) })
         };
         match (keyword, value) {
             ("patternProperties" | "dependentSchemas", _) => {
-                members.for_each(|(key, value)| match value {
-                    Value::Array(_) => self.keywords["dependentRequired"][key] = value.clone(),
-                    _ => link(key, value),
-                })
+                for (key, value) in members {
+                    match value {
+                        Value::Array(_) => self.keywords["dependentRequired"][key] = value.clone(),
+                        _ => link(key, value),
+                    }
+                }
             }
-            (_, Value::Array(items)) => items.iter().for_each(|item| link("", item)),
+            (_, Value::Array(items)) => {
+                for item in items {
+                    link("", item);
+                }
+            }
             _ => link("", value),
         }
     }
@@ -140,12 +149,14 @@ impl Graph {
             .map_err(unresolved)?;
         let root =
             registry.resolver(documents.base.clone()).lookup("#").map_err(unresolved)?.into_inner();
+
         // Nodes are numbered as they are found, and built in the same order.
         let mut ids = HashMap::from([(std::ptr::from_ref(root.0), ROOT)]);
         let mut queue = VecDeque::from([(root.0, Ok(root.1), root.2)]);
         let mut nodes = Vec::new();
         let mut copied_bytes = 0;
         let is_new = documents.origin == Origin::New;
+
         while let Some((schema, resolver, draft)) = queue.pop_front() {
             let resolver = resolver.map_err(unresolved)?;
             let mut id_of = |value, resolver, draft| {
@@ -155,6 +166,7 @@ impl Graph {
                     next
                 })
             };
+
             let mut node = Node {
                 keywords: schema.as_bool().map_or(Value::Null, Value::Bool),
                 ..Node::default()
@@ -199,6 +211,7 @@ impl Graph {
                     });
                 }
             }
+
             node.bytes = size_of_value(&node.keywords);
             copied_bytes += node.bytes;
             if ids.len() > NODES_MAX || copied_bytes > COPIED_BYTES_MAX {
@@ -209,6 +222,7 @@ impl Graph {
             }
             nodes.push(node);
         }
+
         if is_new {
             check_patterns(&nodes)?;
         }
@@ -230,12 +244,15 @@ fn check_patterns(nodes: &[Node]) -> Result<(), SchemaError> {
             "the schema has more than {JAVA_PATTERNS_MAX} patterns that are not ECMA 262"
         )));
     }
-    others.into_iter().find(|pattern| !java_pattern::compiles(pattern)).map_or(Ok(()), |pattern| {
-        Err(SchemaError::new(format!(
-            "invalid JSON Schema: '{}' is not a supported regular expression",
-            excerpt(pattern)
-        )))
-    })
+    for pattern in others {
+        if !java_pattern::compiles(pattern) {
+            return Err(SchemaError::new(format!(
+                "invalid JSON Schema: '{}' is not a supported regular expression",
+                excerpt(pattern)
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn unresolved(error: ReferencingError) -> SchemaError {

@@ -102,16 +102,16 @@ impl Rest<'_> {
         let mut alternatives = Vec::new();
         let mut is_first = true;
         let mut follows_set = false;
+
         loop {
             let item = match self.next_char()? {
                 ']' if !is_first => break,
                 '[' if depth >= CLASS_DEPTH_MAX => return None,
                 '[' => self.class(depth + 1)?,
                 '&' if self.skip("&") => {
-                    lookaheads += &format!(
-                        "(?={})",
-                        union(std::mem::take(&mut atoms), std::mem::take(&mut alternatives))
-                    );
+                    let operand =
+                        union(std::mem::take(&mut atoms), std::mem::take(&mut alternatives));
+                    lookaheads += &format!("(?={operand})");
                     continue;
                 }
                 '\\' => self.escape()?,
@@ -119,9 +119,11 @@ impl Rest<'_> {
                 '-' if !follows_set && !atoms.is_empty() && !is_set(self.0) => "-".to_owned(),
                 literal => regex::escape(&literal.to_string()),
             };
-            (is_first, follows_set) = (false, is_set(&item));
+            is_first = false;
+            follows_set = is_set(&item);
             if item.starts_with(['[', '(']) { alternatives.push(item) } else { atoms += &item }
         }
+
         if lookaheads.is_empty() && alternatives.is_empty() {
             return Some(format!("[{negation}{atoms}]"));
         }
@@ -140,7 +142,9 @@ impl Rest<'_> {
     }
 
     fn skip(&mut self, prefix: &str) -> bool {
-        self.0.strip_prefix(prefix).inspect(|rest| self.0 = rest).is_some()
+        let Some(rest) = self.0.strip_prefix(prefix) else { return false };
+        self.0 = rest;
+        true
     }
 }
 
@@ -153,6 +157,8 @@ fn is_set(text: &str) -> bool {
 }
 
 fn union(atoms: String, mut alternatives: Vec<String>) -> String {
-    alternatives.extend((!atoms.is_empty()).then(|| format!("[{atoms}]")));
+    if !atoms.is_empty() {
+        alternatives.push(format!("[{atoms}]"));
+    }
     format!("(?:{})", alternatives.join("|"))
 }

@@ -68,9 +68,11 @@ impl JsonSchema {
 
 impl Drop for JsonSchema {
     fn drop(&mut self) {
-        if self.validator.get().is_some()
-            && validate::on_large_stack(&self.graph, || drop(self.validator.take())).is_err()
-        {
+        if self.validator.get().is_none() {
+            return;
+        }
+        let dropped = validate::on_large_stack(&self.graph, || drop(self.validator.take()));
+        if dropped.is_err() {
             // No thread could be started, and a leak is better than a stack overflow.
             std::mem::forget(self.validator.take());
         }

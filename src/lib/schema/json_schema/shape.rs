@@ -141,6 +141,7 @@ impl<'a> Shapes<'a> {
         {
             return Shape::Never;
         }
+
         let mut parts: Vec<Shape> = schema.children("$ref").map(Shape::Alias).collect();
         let mut types: Vec<Shape> = node
             .list("type")
@@ -161,6 +162,7 @@ impl<'a> Shapes<'a> {
         } else {
             parts.push(Shape::Sum("anyOf", self.append(types)));
         }
+
         parts.extend(
             ["enum", "const"]
                 .into_iter()
@@ -178,6 +180,7 @@ impl<'a> Shapes<'a> {
                 _ => parts.push(Shape::Sum(keyword, branches)),
             }
         }
+
         if parts.len() > 1 {
             Shape::All(self.append(parts))
         } else {

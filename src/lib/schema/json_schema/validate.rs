@@ -25,6 +25,7 @@ pub(super) fn compile(documents: &Documents, graph: &Graph) -> Result<Validator,
         .map(|pattern| 1 + pattern.matches("(?").count())
         .sum();
     let pattern_bytes = (PATTERNS_BYTES_MAX / parts_count.max(1)).min(PATTERN_BYTES_MAX);
+
     let build = || {
         jsonschema::options()
             .with_base_uri(documents.base.as_str())
@@ -54,11 +55,8 @@ pub(super) fn on_large_stack<T: Send>(
     let thread = std::thread::Builder::new()
         .stack_size(STACK_BYTES_MIN + STACK_BYTES_PER_NODE * graph.nodes.len());
     std::thread::scope(|scope| {
-        thread
-            .spawn_scoped(scope, task)
-            .map_err(|error| error.to_string())?
-            .join()
-            .map_err(|_| "internal error".to_owned())
+        let running = thread.spawn_scoped(scope, task).map_err(|error| error.to_string())?;
+        running.join().map_err(|_| "internal error".to_owned())
     })
 }
 
@@ -71,13 +69,15 @@ pub(super) fn validate(
     if validator.is_valid(value) {
         return Ok(());
     }
-    Err(match cost::can_explain(graph, value).then(|| validator.validate(value)) {
-        Some(Err(error)) => explain(&error, value),
-        _ => DataError::new(
-            "a value that matches the schema",
-            "a mismatch that is too costly to locate",
-        ),
-    })
+    if cost::can_explain(graph, value)
+        && let Err(error) = validator.validate(value)
+    {
+        return Err(explain(&error, value));
+    }
+    Err(DataError::new(
+        "a value that matches the schema",
+        "a mismatch that is too costly to locate",
+    ))
 }
 
 /// Describes an error about a part of `root`.

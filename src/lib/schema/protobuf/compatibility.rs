@@ -108,7 +108,8 @@ impl Checker {
             (Kind::Message(read), Kind::Message(written))
                 if reader.is_map() || path_of(read) == path_of(written) =>
             {
-                return self.enqueue(read, written);
+                self.enqueue(read, written);
+                return;
             }
             (Kind::Message(_), Kind::Message(_)) => "FIELD_NAMED_TYPE_CHANGED",
             (Kind::Message(_), _) | (_, Kind::Message(_)) => "FIELD_KIND_CHANGED",
@@ -125,6 +126,7 @@ impl Checker {
                 _ => return,
             },
         };
+
         let [read, written] = types.each_ref().map(|name| name.trim_start_matches('.'));
         self.report(
             kind,
@@ -143,6 +145,7 @@ impl Checker {
             let name = oneof.name();
             let path = format!("{}/{}", path_of(reader), oneof.name());
             let numbers: BTreeSet<_> = oneof.fields().map(|field| field.number()).collect();
+
             let (moved, stayed): (Vec<_>, Vec<_>) = numbers
                 .iter()
                 .filter_map(|number| writer.get_field(*number))
@@ -164,6 +167,7 @@ impl Checker {
                     ),
                 );
             }
+
             for field in written_oneofs
                 .get(name)
                 .iter()

@@ -34,11 +34,8 @@ pub(super) fn decode(
 ) -> Result<(), DataError> {
     let mut stack = Vec::with_capacity(24);
     stack.push(Occurrence { bytes: payload, ..Occurrence::default() });
-    Decoder { types, stack, out_len_max: out.len() + OUTPUT_BYTES_MAX, out }.message(
-        types.at(indexes)?,
-        0..1,
-        0,
-    )
+    let mut decoder = Decoder { types, stack, out_len_max: out.len() + OUTPUT_BYTES_MAX, out };
+    decoder.message(types.at(indexes)?, 0..1, 0)
 }
 
 /// One value on the wire. The default is also the default of every scalar type.
@@ -74,22 +71,34 @@ impl<'a> Decoder<'a> {
         let all = self.scan(message, parts)?;
         let depth = deeper(depth)?;
         let last = self.stack[all.clone()].last().map(|last| last.field);
-        match if last == Some(UNKNOWN) { JsonForm::Object } else { message.form } {
+        let form = if last == Some(UNKNOWN) { JsonForm::Object } else { message.form };
+        match form {
             JsonForm::Unwrapped | JsonForm::Value => {
                 self.field(&message.fields[last.unwrap_or(0)], all.clone(), depth)?
             }
-            JsonForm::Scalar(form) if self.scalar_message(form, &all).is_some() => {}
-            form @ (JsonForm::Object | JsonForm::Scalar(_) | JsonForm::Any) => {
+            JsonForm::Scalar(form) => {
+                let written = self.scalar_message(form, &all);
+                if written.is_none() {
+                    self.object(message, all.clone(), depth)?;
+                }
+            }
+            JsonForm::Object => self.object(message, all.clone(), depth)?,
+            JsonForm::Any => {
                 self.out.push(b'{');
-                if form == JsonForm::Any {
-                    self.any(message, &all, depth)
-                } else {
-                    self.members(message, all.clone(), depth)
-                }?;
+                self.any(message, &all, depth)?;
                 close(b'}', self.out);
             }
         }
         self.stack.truncate(all.start);
+        Ok(())
+    }
+
+    /// Writes a message as an object of its fields.
+    #[inline]
+    fn object(&mut self, message: &MessageType, all: Span, depth: usize) -> Result<(), DataError> {
+        self.out.push(b'{');
+        self.members(message, all, depth)?;
+        close(b'}', self.out);
         Ok(())
     }
 
@@ -114,6 +123,7 @@ impl<'a> Decoder<'a> {
                     });
                     continue;
                 };
+
                 let field = &message.fields[position];
                 let is_packed = wire_type != field.wire_type;
                 if is_packed
@@ -130,6 +140,7 @@ impl<'a> Decoder<'a> {
                 oneofs_count += usize::from(field.oneof.is_some());
             }
         }
+
         if oneofs_count > 1 {
             self.resolve_oneofs(message, start);
         }
@@ -158,10 +169,8 @@ impl<'a> Decoder<'a> {
     fn find(&self, all: &Span, field: usize) -> Span {
         let sorted = &self.stack[all.clone()];
         let start = sorted.iter().take_while(|other| other.field < field).count();
-        all.start + start
-            ..all.start
-                + start
-                + sorted[start..].iter().take_while(|other| other.field == field).count()
+        let count = sorted[start..].iter().take_while(|other| other.field == field).count();
+        all.start + start..all.start + start + count
     }
 
     /// The last value of a singular field wins.
@@ -243,12 +252,9 @@ impl<'a> Decoder<'a> {
                 self.out.push(b',');
             }
             while is_packed && !bytes.is_empty() {
-                write_value(
-                    field,
-                    read(&mut bytes, field.number, field.wire_type)
-                        .ok_or_else(|| field.mismatch(TRUNCATED))?,
-                    self.out,
-                )?;
+                let item = read(&mut bytes, field.number, field.wire_type)
+                    .ok_or_else(|| field.mismatch(TRUNCATED))?;
+                write_value(field, item, self.out)?;
                 self.out.push(b',');
                 self.check_size()?;
             }
@@ -291,7 +297,8 @@ impl<'a> Decoder<'a> {
         self.out.push(b',');
         match self.types.by_url(&String::from_utf8_lossy(url.bytes)) {
             Some(message) if message.form == JsonForm::Object => {
-                self.scan(message, content).and_then(|all| self.members(message, all, depth))?
+                let all = self.scan(message, content)?;
+                self.members(message, all, depth)?;
             }
             Some(message) => {
                 self.key("value");
@@ -311,8 +318,11 @@ impl<'a> Decoder<'a> {
             ScalarForm::Duration => {
                 well_known::write_duration(first.bits as i64, second.bits as i32, self.out)
             }
-            ScalarForm::Decimal => Decimal::from_bytes(first.bytes, third.bits as i32)
-                .map(|decimal| decimal.write(self.out)),
+            ScalarForm::Decimal => {
+                let decimal = Decimal::from_bytes(first.bytes, third.bits as i32)?;
+                decimal.write(self.out);
+                Some(())
+            }
             ScalarForm::FieldMask => {
                 let paths: Option<Vec<_>> = self.stack[all.clone()]
                     .iter()
@@ -359,6 +369,7 @@ fn write_value(
     let non_finite = |number: f64| number.to_string().replace("inf", "Infinity");
     let float = f32::from_bits(bits as u32);
     let double = f64::from_bits(bits);
+
     match &field.kind {
         Kind::Int32 | Kind::Sfixed32 => write_scalar(bits as i32, out),
         Kind::Int64 | Kind::Sfixed64 => write_scalar(bits as i64, out),

@@ -89,12 +89,12 @@ impl Encoder<'_> {
             (JsonForm::Any, _) if json.get(TYPE_URL).is_some() => self.any(message, json, depth),
             (_, Json::Object(members)) => self.members(message, &mut members.iter(), depth),
             (JsonForm::Scalar(form), _) => {
-                numeral(json).and_then(|text| form.encode(text, self.out)).ok_or_else(|| {
-                    DataError::new(
-                        format!("{} (such as {})", message.name, form.example()),
-                        json.describe(),
-                    )
-                })
+                let invalid = || {
+                    let expected = format!("{} (such as {})", message.name, form.example());
+                    DataError::new(expected, json.describe())
+                };
+                let text = numeral(json).ok_or_else(invalid)?;
+                form.encode(text, self.out).ok_or_else(invalid)
             }
             (JsonForm::Object | JsonForm::Any | JsonForm::Unwrapped, _) => {
                 Err(DataError::new(format!("message {}", message.name), json.describe()))
@@ -111,6 +111,7 @@ impl Encoder<'_> {
         let mut values = BTreeMap::new();
         let mut oneofs = BTreeMap::new();
         let mut unknown = Vec::new();
+
         for (name, json) in members {
             if name == UNKNOWN_FIELDS {
                 unknown.extend(unknown_fields(json)?);
@@ -130,21 +131,25 @@ impl Encoder<'_> {
             if *json == Json::Null && !holds_null() {
                 continue;
             }
+
             if values.insert(position, json).is_some() {
                 return Err(invalid("one value".to_owned(), "a second one"));
             }
-            if let Some(other) = field.oneof.and_then(|oneof| oneofs.insert(oneof, name)) {
+            let Some(oneof) = field.oneof else { continue };
+            if let Some(other) = oneofs.insert(oneof, name) {
                 return Err(invalid(
                     format!("no value, because '{other}' is in the same oneof"),
                     &json.describe(),
                 ));
             }
         }
+
         if let Some(position) =
             message.required.iter().find(|position| !values.contains_key(position))
         {
             return Err(message.fields[*position].missing());
         }
+
         for (position, json) in values {
             let field = &message.fields[position];
             self.field(field, json, depth).map_err(|error| error.in_field(&field.name))?;
@@ -198,11 +203,10 @@ impl Encoder<'_> {
     ) -> Result<(), DataError> {
         let entry = self.types.entry_of(map);
         let content = self.key(map.number, WireType::LengthDelimited);
-        let key = key
-            .parse()
-            .ok()
-            .filter(|_| entry.fields[0].kind == Kind::Bool)
-            .map_or(Json::String(key.into()), Json::Bool);
+        let key = match key.parse() {
+            Ok(flag) if entry.fields[0].kind == Kind::Bool => Json::Bool(flag),
+            _ => Json::String(key.into()),
+        };
         self.keyed(&entry.fields[0], &key, depth)?;
         self.keyed(&entry.fields[1], value, depth)?;
         self.insert_length(content);
@@ -212,6 +216,7 @@ impl Encoder<'_> {
     fn any(&mut self, any: &MessageType, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
         let url = json.get(TYPE_URL).unwrap_or(&Json::Null);
         self.field(&any.fields[0], url, depth).map_err(|error| error.in_field(TYPE_URL))?;
+
         let start = self.out.len();
         let content = self.key(2, WireType::LengthDelimited);
         let others: Vec<_> = json.members().iter().filter(|(name, _)| name != TYPE_URL).collect();
@@ -229,9 +234,11 @@ impl Encoder<'_> {
                 ));
             }
             (None, []) => {}
-            (None, [(name, value)]) if name == UNKNOWN_FIELDS => self
-                .out
-                .extend(base64(value).ok_or_else(|| any.fields[1].mismatch(value.describe()))?),
+            (None, [(name, value)]) if name == UNKNOWN_FIELDS => {
+                let bytes =
+                    base64(value).ok_or_else(|| any.fields[1].mismatch(value.describe()))?;
+                self.out.extend(bytes);
+            }
             (None, _) => {
                 return Err(DataError::new(
                     "a type that the schema declares or imports",
@@ -240,6 +247,7 @@ impl Encoder<'_> {
                 .in_field(TYPE_URL));
             }
         }
+
         self.insert_length(content);
         self.omit_default(start, content);
         Ok(())
@@ -293,11 +301,16 @@ fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> 
     let int32 = || i32::try_from(integer()?).ok().map(i64::from);
     let zigzag = |number: i64| (number << 1 ^ number >> 63) as u64;
     let is_non_finite = || matches!(json.as_str(), Some("NaN" | "Infinity" | "-Infinity"));
+
     let bits = match (&field.kind, json) {
         (Kind::String, _) => {
-            return json.as_str().map(|text| out.extend_from_slice(text.as_bytes()));
+            out.extend_from_slice(json.as_str()?.as_bytes());
+            return Some(());
         }
-        (Kind::Bytes, _) => return base64(json).map(|bytes| out.extend(bytes)),
+        (Kind::Bytes, _) => {
+            out.extend(base64(json)?);
+            return Some(());
+        }
         (Kind::Enum(_), Json::Null) if field.is_null_value() => 0,
         (Kind::Enum(values), Json::String(name)) => values.get_value_by_name(name)?.number() as u64,
         (Kind::Int32 | Kind::Sfixed32 | Kind::Enum(_), _) => int32()? as u64,
@@ -320,6 +333,7 @@ fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> 
         (Kind::Bool, Json::Bool(value)) => u64::from(*value),
         (Kind::Bool | Kind::Message(_), _) => return None,
     };
+
     match field.wire_type {
         WireType::ThirtyTwoBit => out.extend((bits as u32).to_le_bytes()),
         WireType::SixtyFourBit => out.extend(bits.to_le_bytes()),

@@ -19,7 +19,9 @@ pub(super) fn make_distinct(source: &mut Source) {
     let mut pending: Vec<&mut DescriptorProto> =
         source.descriptor.message_type.iter_mut().collect();
     while let Some(message) = pending.pop() {
-        is_changed |= rename_conflicts(&mut message.field);
+        if rename_conflicts(&mut message.field) {
+            is_changed = true;
+        }
         pending.extend(&mut message.nested_type);
     }
     // Unlike the descriptor, a dynamic message keeps the custom options of the encoded file.

@@ -56,11 +56,13 @@ pub(super) fn link(
         let file = linker.pool.get_file_by_name(ROOT_NAME).expect("the file was added");
         Ok(Linked { file, has_options: pass == Pass::Strict, is_base64 })
     };
-    let linked = run(Pass::Strict).or_else(|_| run(Pass::WithoutOptions));
-    let linked =
-        linked.or_else(
-            |error| if origin == Origin::Registered { run(Pass::Relaxed) } else { Err(error) },
-        );
+    let mut linked = run(Pass::Strict);
+    if linked.is_err() {
+        linked = run(Pass::WithoutOptions);
+    }
+    if linked.is_err() && origin == Origin::Registered {
+        linked = run(Pass::Relaxed);
+    }
     linked.map_err(|error| run(Pass::Diagnostic).err().unwrap_or(error))
 }
 
@@ -98,6 +100,7 @@ impl Linker<'_> {
     fn add(&mut self, mut source: Source, depth: usize) -> Result<usize, SchemaError> {
         let name = source.descriptor.name().to_owned();
         self.public_chains.insert(name.clone(), None);
+
         let mut chains = 1;
         for index in 0.. {
             let Some(import) = source.descriptor.dependency.get(index) else { break };
@@ -111,18 +114,22 @@ impl Linker<'_> {
             if source.descriptor.public_dependency.contains(&(index as i32)) {
                 chains += imported_chains;
                 // `prost-reflect` shows an importer only one level of public imports.
-                let imported = self.pool.get_file_by_name(import).filter(|_| depth > 0);
-                imported
-                    .iter()
-                    .flat_map(FileDescriptor::public_dependencies)
-                    .for_each(|indirect| source.add_public_import(indirect.name()));
+                if depth > 0
+                    && let Some(imported) = self.pool.get_file_by_name(import)
+                {
+                    for indirect in imported.public_dependencies() {
+                        source.add_public_import(indirect.name());
+                    }
+                }
             }
         }
+
         if chains > PUBLIC_CHAINS_MAX {
             return Err(SchemaError::new(format!(
                 "the public imports form more than {PUBLIC_CHAINS_MAX} chains"
             )));
         }
+
         // `prost-reflect` panics if a file redefines a type such as google.protobuf.FileOptions and
         // then sets that option.
         let added = catch_unwind(AssertUnwindSafe(|| match source.encoded {

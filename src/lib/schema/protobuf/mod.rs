@@ -128,6 +128,7 @@ impl Schema {
                 )))
             });
         };
+
         let file = &schema.file;
         let own = || {
             file.parent_pool()
@@ -138,6 +139,7 @@ impl Schema {
             .messages()
             .next()
             .ok_or_else(|| SchemaError::new("the schema declares no message"))?;
+
         let name = name.unwrap_or(first.full_name()).trim_start_matches('.');
         let qualified = format!("{}.{name}", file.package_name());
         let found = own()
@@ -149,6 +151,7 @@ impl Schema {
                     excerpt(&names.join(", "))
                 ))
             })?;
+
         let message = indexes_of(&found);
         Ok(Schema {
             schema_type: self.schema_type,
@@ -183,7 +186,11 @@ impl Schema {
             .downcast::<ProtobufSchema>()
             .ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;
         let start = out.len();
-        decode::decode(schema.types(), indexes, payload, out).inspect_err(|_| out.truncate(start))
+        let decoded = decode::decode(schema.types(), indexes, payload, out);
+        if decoded.is_err() {
+            out.truncate(start);
+        }
+        decoded
     }
 
     /// Returns the imports of a Protobuf file that need a reference.
@@ -204,7 +211,7 @@ fn indexes_of(message: &MessageDescriptor) -> Vec<usize> {
 
 /// Returns a field's `oneof`, unless the compiler made it for an `optional` field.
 fn declared_oneof(field: &FieldDescriptor) -> Option<OneofDescriptor> {
-    field.containing_oneof().filter(|_| !field.field_descriptor_proto().proto3_optional())
+    if field.field_descriptor_proto().proto3_optional() { None } else { field.containing_oneof() }
 }
 
 /// Converts `snake_case` as `protoc` does for JSON names.

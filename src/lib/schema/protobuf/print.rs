@@ -36,18 +36,22 @@ pub(super) fn print(file: &FileDescriptor, map_entries: MapEntries) -> String {
     if !file.package_name().is_empty() {
         printer.line(&format!("package {};", file.package_name()));
     }
+
     let proto = file.file_descriptor_proto();
     for (import, index) in proto.dependency.iter().zip(0..).collect::<BTreeSet<_>>() {
         let public = if proto.public_dependency.contains(&index) { "public " } else { "" };
         printer.line(&format!("import {public}{};", quoted(import)));
     }
+
     printer.options(&file.options());
     printer.declarations(
         file.messages().collect(),
         file.enums().collect(),
         file.extensions().collect(),
     );
-    file.services().for_each(|service| printer.service(&service));
+    for service in file.services() {
+        printer.service(&service);
+    }
     printer.out
 }
 
@@ -97,7 +101,9 @@ impl Printer {
     }
 
     fn options(&mut self, options: &DynamicMessage) {
-        assignments(options).iter().for_each(|option| self.line(&format!("option {option};")));
+        for option in assignments(options) {
+            self.line(&format!("option {option};"));
+        }
     }
 
     fn declarations(
@@ -122,13 +128,51 @@ impl Printer {
             self.message_body(message);
         }
         let enums = enums.iter().map(|enumeration| (enumeration.name(), enumeration)).collect_map();
-        enums.values().for_each(|enumeration| self.enumeration(enumeration));
+        for enumeration in enums.values() {
+            self.enumeration(enumeration);
+        }
     }
 
     /// Prints the members of a message and its closing brace.
     fn message_body(&mut self, message: &MessageDescriptor) {
-        let proto = message.descriptor_proto();
         self.options(&message.options());
+        self.reserved_and_extension_ranges(message);
+
+        let nested: Vec<_> = message.child_messages().collect();
+        let groups: BTreeSet<_> = message
+            .fields()
+            .filter(FieldDescriptor::is_group)
+            .map(|field| type_name(&field.kind()))
+            .collect();
+        let is_declared = |child: &MessageDescriptor| {
+            !child.is_map_entry() && !groups.contains(&format!(".{}", child.full_name()))
+        };
+        let indexed_len = match self.map_entries {
+            MapEntries::KeepIndexes => nested.iter().rposition(is_declared).unwrap_or(0),
+            MapEntries::Inline => 0,
+        };
+        let kept: BTreeSet<_> = nested[..indexed_len]
+            .iter()
+            .filter(|child| child.is_map_entry())
+            .map(|child| child.full_name())
+            .collect();
+        let mut unprinted = &by_name(&nested) - &kept;
+
+        self.fields(message, &mut unprinted);
+
+        unprinted.extend(kept);
+        let declared =
+            nested.iter().filter(|child| unprinted.contains(child.full_name())).cloned().collect();
+        self.declarations(
+            declared,
+            message.child_enums().collect(),
+            message.child_extensions().collect(),
+        );
+        self.close();
+    }
+
+    fn reserved_and_extension_ranges(&mut self, message: &MessageDescriptor) {
+        let proto = message.descriptor_proto();
         let range =
             |start: i32, end: i32| (i64::from(start), (i64::from(end) - 1).min(FIELD_NUMBER_MAX));
         self.ranges(
@@ -148,28 +192,10 @@ impl Printer {
                 .map(|numbers| range(numbers.start(), numbers.end()))
                 .collect(),
         );
+    }
 
-        let nested: Vec<_> = message.child_messages().collect();
-        let groups: BTreeSet<_> = message
-            .fields()
-            .filter(FieldDescriptor::is_group)
-            .map(|field| type_name(&field.kind()))
-            .collect();
-        let is_declared = |child: &MessageDescriptor| {
-            !child.is_map_entry() && !groups.contains(&format!(".{}", child.full_name()))
-        };
-        let indexed_len = nested
-            .iter()
-            .rposition(is_declared)
-            .filter(|_| self.map_entries == MapEntries::KeepIndexes)
-            .unwrap_or(0);
-        let kept: BTreeSet<_> = nested[..indexed_len]
-            .iter()
-            .filter(|child| child.is_map_entry())
-            .map(|child| child.full_name())
-            .collect();
-        let mut unprinted = &by_name(&nested) - &kept;
-
+    /// Prints the fields that are in no `oneof`, then each `oneof`.
+    fn fields(&mut self, message: &MessageDescriptor, unprinted: &mut BTreeSet<&str>) {
         let mut oneofs: BTreeMap<Option<String>, Vec<FieldDescriptor>> = BTreeMap::new();
         for field in message.fields() {
             oneofs
@@ -177,33 +203,25 @@ impl Printer {
                 .or_default()
                 .push(field);
         }
+
         for fields in oneofs.values() {
             let oneof = fields.first().and_then(super::declared_oneof);
             if let Some(oneof) = &oneof {
                 self.open(&format!("oneof {}", oneof.name()));
                 self.options(&oneof.options());
             }
-            fields.iter().for_each(|field| {
+            for field in fields {
                 self.field(
                     field.field_descriptor_proto(),
                     &field.kind(),
                     &field.options(),
-                    &mut unprinted,
-                )
-            });
+                    unprinted,
+                );
+            }
             if oneof.is_some() {
                 self.close();
             }
         }
-        unprinted.extend(kept);
-        let declared =
-            nested.iter().filter(|child| unprinted.contains(child.full_name())).cloned().collect();
-        self.declarations(
-            declared,
-            message.child_enums().collect(),
-            message.child_extensions().collect(),
-        );
-        self.close();
     }
 
     /// Prints a field. A map or a group also declares its type, and removes it from `unprinted`.
@@ -229,27 +247,37 @@ impl Printer {
         if field.extendee.is_none() && field.json_name() != super::camel_case(field.name()) {
             options.push(format!("json_name = {}", quoted(field.json_name())));
         }
+
         let name = field.name();
         let tail = format!("= {}{}", field.number(), bracketed(&options));
         let label = label(field, self.syntax).map(|label| format!("{label} ")).unwrap_or_default();
+
         let is_map = |entry: &MessageDescriptor| {
             entry.is_map_entry()
                 && field.label() == Label::Repeated
                 && entry.name() == super::camel_case(&format!("_{name}_entry"))
         };
-        match kind {
-            Kind::Message(group)
-                if field.r#type() == Type::Group && unprinted.remove(group.full_name()) =>
-            {
-                self.open(&format!("{label}group {} {tail}", group.name()));
-                self.message_body(group);
+        let implied = match kind {
+            Kind::Message(message) if field.r#type() == Type::Group || is_map(message) => {
+                Some(message)
             }
-            Kind::Message(entry) if is_map(entry) && unprinted.remove(entry.full_name()) => {
-                let types: Vec<_> = entry.fields().map(|field| type_name(&field.kind())).collect();
+            _ => None,
+        };
+        if let Some(implied) = implied {
+            let was_unprinted = unprinted.remove(implied.full_name());
+            if was_unprinted && field.r#type() == Type::Group {
+                self.open(&format!("{label}group {} {tail}", implied.name()));
+                self.message_body(implied);
+                return;
+            }
+            if was_unprinted {
+                let types: Vec<_> =
+                    implied.fields().map(|field| type_name(&field.kind())).collect();
                 self.line(&format!("map<{}> {name} {tail};", types.join(", ")));
+                return;
             }
-            _ => self.line(&format!("{label}{} {name} {tail};", type_name(kind))),
         }
+        self.line(&format!("{label}{} {name} {tail};", type_name(kind)));
     }
 
     fn enumeration(&mut self, enumeration: &EnumDescriptor) {
@@ -265,6 +293,7 @@ impl Printer {
                 .collect(),
         );
         self.reserved_names(&proto.reserved_name);
+
         let mut values: Vec<_> = proto
             .value
             .iter()
@@ -280,6 +309,7 @@ impl Printer {
                 bracketed(&assignments(&value.options()))
             ));
         }
+
         self.close();
     }
 
@@ -312,11 +342,9 @@ impl Printer {
     }
 
     fn reserved_names(&mut self, names: &[String]) {
-        names
-            .iter()
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .for_each(|name| self.line(&format!("reserved {};", quoted(name))));
+        for name in BTreeSet::from_iter(names) {
+            self.line(&format!("reserved {};", quoted(name)));
+        }
     }
 }
 

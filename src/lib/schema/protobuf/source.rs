@@ -46,15 +46,17 @@ impl Source {
             }
             Err(_) => Source { descriptor: parse_text(name, text)?, encoded: None },
         };
+
         let file = &mut source.descriptor;
         check_identifiers(file)?;
         check_name(
             file.package().len()
                 + file.service.iter().map(|service| service.name().len()).max().unwrap_or(0),
         )?;
-        file.message_type
-            .iter()
-            .try_for_each(|message| check_message(message, file.package().len(), 1))?;
+        for message in &file.message_type {
+            check_message(message, file.package().len(), 1)?;
+        }
+
         let mut nesting = 0;
         let mut uses_meta = false;
         for option in option_lists(file).into_iter().flatten() {
@@ -67,6 +69,7 @@ impl Source {
                 "an option is nested more than {OPTION_NESTING_MAX} levels deep"
             )));
         }
+
         // Kafka Connect writes these options without the import.
         if uses_meta && !file.dependency.iter().any(|import| import.ends_with(CONFLUENT_META)) {
             file.dependency.push(CONFLUENT_META.to_owned());
@@ -86,7 +89,9 @@ impl Source {
             let added = FileDescriptorProto { dependency, public_dependency, ..Default::default() }
                 .encode_to_vec();
             file.merge(&added[..]).expect("the bytes were just encoded");
-            self.encoded.iter_mut().for_each(|bytes| bytes.extend(&added));
+            if let Some(bytes) = &mut self.encoded {
+                bytes.extend(&added);
+            }
         }
     }
 
@@ -165,9 +170,12 @@ pub(super) fn located(name: &str, error: &dyn std::fmt::Debug) -> SchemaError {
 /// A descriptor can hold any text as a name, and `prost-reflect` looks declarations up by their
 /// full names.
 fn check_identifiers(file: &FileDescriptorProto) -> Result<(), SchemaError> {
-    let package = file.package().split('.').filter(|_| !file.package().is_empty());
-    let mut names: Vec<_> =
-        package.chain(file.service.iter().map(|service| service.name())).collect();
+    let mut names = Vec::new();
+    if !file.package().is_empty() {
+        names.extend(file.package().split('.'));
+    }
+    names.extend(file.service.iter().map(|service| service.name()));
+
     let mut scopes = vec![(&file.message_type, &file.enum_type, &file.extension)];
     while let Some((messages, enums, extensions)) = scopes.pop() {
         names.extend(
@@ -189,6 +197,7 @@ fn check_identifiers(file: &FileDescriptorProto) -> Result<(), SchemaError> {
                 .map(|message| (&message.nested_type, &message.enum_type, &message.extension)),
         );
     }
+
     let invalid = names.into_iter().find(|name| {
         name.is_empty() || name.contains(|c: char| !c.is_ascii_alphanumeric() && c != '_')
     });
@@ -225,24 +234,32 @@ fn check_message(
         .iter()
         .any(|options| options.map_entry() || options.uninterpreted_option.iter().any(marks_entry))
     {
-        let field = |number| {
-            message
-                .field
-                .iter()
-                .find(|field| field.number() == number && field.label() != Label::Repeated)
-        };
-        let key = field(1).filter(|key| {
-            key.type_name().is_empty()
-                && !matches!(key.r#type(), Type::Double | Type::Float | Type::Bytes)
-        });
-        if message.field.len() != 2 || key.and(field(2)).is_none() {
-            let name = excerpt(message.name());
-            return Err(SchemaError::new(format!(
-                "map entry '{name}' needs an integer, bool or string key = 1 and a value = 2"
-            )));
-        }
+        check_map_entry(message)?;
     }
-    message.nested_type.iter().try_for_each(|nested| check_message(nested, name_len, depth + 1))
+    for nested in &message.nested_type {
+        check_message(nested, name_len, depth + 1)?;
+    }
+    Ok(())
+}
+
+fn check_map_entry(message: &DescriptorProto) -> Result<(), SchemaError> {
+    let field = |number| {
+        message
+            .field
+            .iter()
+            .find(|field| field.number() == number && field.label() != Label::Repeated)
+    };
+    let key = field(1).filter(|key| {
+        key.type_name().is_empty()
+            && !matches!(key.r#type(), Type::Double | Type::Float | Type::Bytes)
+    });
+    if message.field.len() != 2 || key.and(field(2)).is_none() {
+        let name = excerpt(message.name());
+        return Err(SchemaError::new(format!(
+            "map entry '{name}' needs an integer, bool or string key = 1 and a value = 2"
+        )));
+    }
+    Ok(())
 }
 
 fn option_name(option: &UninterpretedOption) -> &str {
@@ -257,7 +274,9 @@ fn nesting_of(text: &str) -> usize {
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
         match (closer, byte) {
-            (Some(b'"' | b'\''), b'\\') => _ = bytes.next(),
+            (Some(b'"' | b'\''), b'\\') => {
+                bytes.next();
+            }
             (Some(_), _) => closer = closer.filter(|closer| *closer != byte),
             (None, b'"' | b'\'') => closer = Some(byte),
             (None, b'#') => closer = Some(b'\n'),
@@ -281,6 +300,7 @@ fn option_lists(file: &mut FileDescriptorProto) -> Vec<&mut Vec<UninterpretedOpt
             })*
         };
     }
+
     collect!(file: extension);
     let mut enums: Vec<&mut EnumDescriptorProto> = file.enum_type.iter_mut().collect();
     let mut messages: Vec<&mut DescriptorProto> = file.message_type.iter_mut().collect();

@@ -126,8 +126,8 @@ impl MessageType {
                     prost_reflect::Cardinality::Optional => Shape::Implicit,
                 };
                 let kind = $field.kind();
-                let oneof = $field.field_descriptor_proto().oneof_index;
-                let oneof = oneof.filter(|_| !$field.field_descriptor_proto().proto3_optional());
+                let proto = $field.field_descriptor_proto();
+                let oneof = if proto.proto3_optional() { None } else { proto.oneof_index };
                 let wire_type =
                     if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
                 let message = kind.as_message().map(|message| positions[message.full_name()]);
@@ -145,14 +145,15 @@ impl MessageType {
                 )
             }};
         }
-        let extensions = message
-            .extensions()
-            .filter(|_| !message.is_map_entry())
-            .map(|field| field!(field, field.json_name()));
+
         let mut fields: Vec<_> =
-            message.fields().map(|field| field!(field, field.name())).chain(extensions).collect();
+            message.fields().map(|field| field!(field, field.name())).collect();
+        if !message.is_map_entry() {
+            fields.extend(message.extensions().map(|field| field!(field, field.json_name())));
+        }
         fields.order_by_key(|(field, _)| field.number);
         let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
+
         MessageType {
             name: message.full_name().to_owned(),
             form: JsonForm::of(message, &fields),

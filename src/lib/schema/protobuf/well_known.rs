@@ -156,7 +156,11 @@ pub(super) fn write_duration(seconds: i64, nanos: i32, out: &mut Vec<u8>) -> Opt
 
 pub(super) fn write_field_mask(paths: &[&str], out: &mut Vec<u8>) -> Option<()> {
     let text = super::camel_case(&paths.join(","));
-    (mask_paths(&text) == paths).then(|| write_scalar(text, out))
+    if mask_paths(&text) != paths {
+        return None;
+    }
+    write_scalar(text, out);
+    Some(())
 }
 
 fn mask_paths(text: &str) -> Vec<String> {
