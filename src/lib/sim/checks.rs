@@ -38,10 +38,11 @@ impl LoggedRecord {
             key: record.key.unwrap_or_default().to_vec(),
             value: record.value.unwrap_or_default().to_vec(),
             transaction_of: header.attributes.is_transactional().then_some(header.producer_id),
-            marker: record
-                .key
-                .filter(|_| header.attributes.is_control())
-                .and_then(ControlType::from_key),
+            marker: if header.attributes.is_control() {
+                record.key.and_then(ControlType::from_key)
+            } else {
+                None
+            },
         }
     }
 }
@@ -95,12 +96,11 @@ fn committed_transactions(log: &Log) -> BTreeMap<(i32, u32), usize> {
             let batch = batch.expect("batches are complete");
             let header = *batch.header();
             at = Offset::new(header.last_offset()).expect("stamped").next();
-            for record in batch
-                .unpack(1 << 20)
-                .expect("decompresses")
-                .records()
-                .filter(|_| header.attributes.is_transactional())
-            {
+            let decompressed = batch.unpack(1 << 20).expect("decompresses");
+            if !header.attributes.is_transactional() {
+                continue;
+            }
+            for record in decompressed.records() {
                 let record = record.expect("valid");
                 if !header.attributes.is_control() {
                     let text =
@@ -113,9 +113,9 @@ fn committed_transactions(log: &Log) -> BTreeMap<(i32, u32), usize> {
                 }
                 let ended = open.remove(&header.producer_id).unwrap_or_default();
                 if record.key.and_then(ControlType::from_key) == Some(ControlType::Commit) {
-                    ended
-                        .into_iter()
-                        .for_each(|transaction| *seen.entry(transaction).or_default() += 1);
+                    for transaction in ended {
+                        *seen.entry(transaction).or_default() += 1;
+                    }
                 }
             }
         }
@@ -130,9 +130,12 @@ fn aborted_offsets(history: &[(i64, LoggedRecord)]) -> BTreeSet<i64> {
     for (offset, logged) in history {
         match (logged.transaction_of, logged.marker) {
             (Some(producer), None) => open.entry(producer).or_default().push(*offset),
-            (Some(producer), Some(marker)) => aborted.extend(
-                open.remove(&producer).filter(|_| marker == ControlType::Abort).unwrap_or_default(),
-            ),
+            (Some(producer), Some(marker)) => {
+                let offsets = open.remove(&producer).unwrap_or_default();
+                if marker == ControlType::Abort {
+                    aborted.extend(offsets);
+                }
+            }
             (None, _) => (),
         }
     }
@@ -461,11 +464,10 @@ impl Checks {
         for (offset, logged) in &reference {
             let text = String::from_utf8_lossy(&logged.value).into_owned();
             // Markers have other values.
-            let Some((producer, number)) =
-                text.split_once(' ').filter(|_| text.starts_with(|c: char| c.is_ascii_digit()))
-            else {
+            if !text.starts_with(|c: char| c.is_ascii_digit()) {
                 continue;
-            };
+            }
+            let Some((producer, number)) = text.split_once(' ') else { continue };
             let producer = producer.parse().expect("a number");
             let number = number.trim_end().parse().expect("a number");
             if idempotent.contains(&producer) {

@@ -105,7 +105,9 @@ impl ClassicMember {
                     GroupRequest::Leave { member }
                 }
                 1..12 if !is_recovering && !positions.is_empty() => {
-                    positions.values_mut().for_each(|at| *at += random.i64(0..5));
+                    for at in positions.values_mut() {
+                        *at += random.i64(0..5);
+                    }
                     GroupRequest::Commit {
                         member,
                         generation: *generation,
@@ -161,9 +163,9 @@ impl ClassicMember {
                 Ok(synced) => {
                     let partitions: Vec<i32> =
                         synced.assignment.iter().map(|partition| i32::from(*partition)).collect();
-                    partitions.iter().for_each(|partition| {
-                        checks.check_owner(*partition, generation.get(), member.as_str())
-                    });
+                    for partition in &partitions {
+                        checks.check_owner(*partition, generation.get(), member.as_str());
+                    }
                     self.state = State::Assigned(generation, partitions);
                 }
                 Err(error) => self.handle_error(error),
@@ -182,7 +184,10 @@ impl ClassicMember {
             (GroupRequest::Commit { .. }, GroupResponse::Reply(Reply::Commit(Err(error)))) => {
                 self.handle_error(error)
             }
-            (GroupRequest::Leave { .. }, _) => (self.member, self.state) = (None, State::Out),
+            (GroupRequest::Leave { .. }, _) => {
+                self.member = None;
+                self.state = State::Out;
+            }
             _ => (),
         }
     }
@@ -191,7 +196,10 @@ impl ClassicMember {
         match error {
             // The request can be retried in the same state.
             GroupError::NotCommitted(_) => (),
-            GroupError::UnknownMember => (self.member, self.state) = (None, State::Out),
+            GroupError::UnknownMember => {
+                self.member = None;
+                self.state = State::Out;
+            }
             _ => self.state = State::Out,
         }
     }

@@ -191,10 +191,8 @@ impl Producer {
         let pending = self.pending.remove(at).expect("found just now");
         self.has_ack = true;
         self.early.insert(pending.number, first);
-        while let Some(oldest) = self
-            .early
-            .first_entry()
-            .filter(|early| self.pending.front().is_none_or(|front| *early.key() < front.number))
+        while let Some(oldest) = self.early.first_entry()
+            && self.pending.front().is_none_or(|front| *oldest.key() < front.number)
         {
             self.last_contiguous_ack = Some(oldest.remove());
         }

@@ -52,7 +52,8 @@ impl ConsumerMember {
     /// node clocks that run up to 5 % fast.
     pub fn live_partitions(&self, now: u64) -> impl Iterator<Item = i32> + use<'_> {
         let is_alive = now < self.last_heartbeat_at + SESSION_MS * 9 / 10;
-        self.positions.keys().copied().filter(move |_| is_alive)
+        let live = if is_alive { self.positions.keys() } else { Default::default() };
+        live.copied()
     }
 
     /// Returns its partitions, if it is a member and has a position in each of them.
@@ -108,18 +109,17 @@ impl ConsumerMember {
                 GroupRequest::FetchOffsets { group: CONSUMER_GROUP, partitions: without_position }
             }
             8..14 if !is_recovering && self.positions.values().any(Option::is_some) => {
-                let positioned = self
-                    .positions
-                    .iter_mut()
-                    .filter_map(|(partition, at)| Some((*partition, at.as_mut()?)));
-                let offsets = positioned.map(|(partition, at)| {
-                    *at += random.i64(0..5);
-                    (partition, *at)
-                });
+                let mut offsets = Vec::new();
+                for (partition, position) in &mut self.positions {
+                    if let Some(at) = position {
+                        *at += random.i64(0..5);
+                        offsets.push((*partition, *at));
+                    }
+                }
                 GroupRequest::ConsumerCommit {
                     member: self.member.clone(),
                     epoch: self.epoch,
-                    offsets: offsets.collect(),
+                    offsets,
                 }
             }
             _ => self.heartbeat_request(self.epoch, now),
@@ -182,17 +182,17 @@ impl ConsumerMember {
                                 .flat_map(|(_, partitions)| partitions)
                                 .collect();
                             self.positions.retain(|partition, _| assigned.contains(partition));
-                            assigned.into_iter().for_each(|partition| {
-                                _ = self.positions.entry(partition).or_default()
-                            });
+                            for partition in assigned {
+                                self.positions.entry(partition).or_default();
+                            }
                         }
-                        self.positions.keys().for_each(|partition| {
+                        for partition in self.positions.keys() {
                             checks.check_owner(
                                 *partition + SHARED_PARTITIONS,
                                 self.epoch,
                                 self.member.as_str(),
-                            )
-                        });
+                            );
+                        }
                     }
                     // The request can be retried in the same state.
                     Err(GroupError::NotCommitted(_)) => (),

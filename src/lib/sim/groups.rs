@@ -153,19 +153,18 @@ pub fn update_leadership(process: &mut Process, now: Now, bug: Option<Bug>) {
         return;
     };
     let epoch = part.replica().assignment().leader_epoch;
-    let coordinator =
-        match process.coordinator.take().filter(|coordinator| coordinator.epoch == epoch) {
-            Some(coordinator) => coordinator,
-            None => Coordinator {
-                epoch,
-                load_offset: part.log().end(),
-                groups: None,
-                knows_cluster: false,
-                waiting: BTreeMap::new(),
-                last_ticket: 0,
-                appends: BTreeMap::new(),
-            },
-        };
+    let coordinator = match process.coordinator.take() {
+        Some(coordinator) if coordinator.epoch == epoch => coordinator,
+        _ => Coordinator {
+            epoch,
+            load_offset: part.log().end(),
+            groups: None,
+            knows_cluster: false,
+            waiting: BTreeMap::new(),
+            last_ticket: 0,
+            appends: BTreeMap::new(),
+        },
+    };
     let coordinator = process.coordinator.insert(coordinator);
     if coordinator.groups.is_none()
         && coordinator.load_offset <= part.replica().high_watermark()
@@ -233,7 +232,8 @@ pub fn handle_request(
         cx.sends.push((client, Message::GroupResponse { call, response: Some(response) }));
         return;
     }
-    if !std::mem::replace(&mut coordinator.knows_cluster, true) {
+    if !coordinator.knows_cluster {
+        coordinator.knows_cluster = true;
         step(process, Event::Cluster(Arc::new(cluster())), tick, cx);
     }
     let Some(coordinator) = process.coordinator.as_mut() else { return };
@@ -245,7 +245,8 @@ pub fn handle_request(
     match &request {
         GroupRequest::Sync { generation: of, .. } => generation = Some(*of),
         GroupRequest::Commit { generation: of, offsets: these, .. } => {
-            (generation, offsets) = (Some(*of), these.clone())
+            generation = Some(*of);
+            offsets = these.clone();
         }
         GroupRequest::ConsumerCommit { offsets: these, .. } => offsets = these.clone(),
         GroupRequest::Join { .. }
@@ -281,11 +282,8 @@ pub fn handle_append_outcome(
     tick: Tick,
     cx: &mut NodeContext<'_>,
 ) {
-    let Some(id) =
-        process.coordinator.as_mut().and_then(|coordinator| coordinator.appends.remove(&call))
-    else {
-        return;
-    };
+    let Some(coordinator) = &mut process.coordinator else { return };
+    let Some(id) = coordinator.appends.remove(&call) else { return };
     let event = match outcome {
         Outcome::Committed => Event::Committed(id),
         // The next committed append also commits this one.
@@ -318,9 +316,11 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
                     let call = process.next_call;
                     process.next_call += 1;
                     let Some(part) = process.parts.get_mut(&GROUP_PARTITION) else { return };
-                    match append(part, coordinator.epoch, &records, call, tick, cx) {
-                        true => _ = coordinator.appends.insert(call, id),
-                        false => events.push_back(Event::Refused(id, AppendFailure::NotLeader)),
+                    let is_accepted = append(part, coordinator.epoch, &records, call, tick, cx);
+                    if is_accepted {
+                        coordinator.appends.insert(call, id);
+                    } else {
+                        events.push_back(Event::Refused(id, AppendFailure::NotLeader));
                     }
                 }
             }
@@ -409,9 +409,9 @@ impl Coordinator {
             partitions.into_iter().map(|partition| (partition, of(partition))).collect();
         if self.is_current(cx) {
             let first = if group == CONSUMER_GROUP { SHARED_PARTITIONS } else { 0 };
-            positions.iter().for_each(|(partition, offset)| {
-                cx.checks.check_offset_fetch(*partition + first, *offset)
-            });
+            for (partition, offset) in &positions {
+                cx.checks.check_offset_fetch(*partition + first, *offset);
+            }
         }
         GroupResponse::Offsets(positions)
     }

@@ -279,10 +279,10 @@ impl Node {
         self.drain(cx);
         self.register_or_heartbeat(cx);
         let Some(process) = &mut self.process else { return };
-        for broker_ref in
-            if process.is_controller { process.leases.expired(tick) } else { Vec::new() }
-        {
-            process.queue.push((Command::FenceBroker(broker_ref), None));
+        if process.is_controller {
+            for broker_ref in process.leases.expired(tick) {
+                process.queue.push((Command::FenceBroker(broker_ref), None));
+            }
         }
         if process.checkpoint_at <= cx.now {
             process.checkpoint_at = cx.now + 300;
@@ -324,8 +324,9 @@ impl Node {
                 .epoch
                 .take_if(|epoch| broker.epoch > *epoch && broker.served_epoch < Some(*epoch));
         }
-        if cx.now < if process.epoch.is_some() { process.heartbeat_at } else { process.register_at }
-        {
+        let due_at =
+            if process.epoch.is_some() { process.heartbeat_at } else { process.register_at };
+        if cx.now < due_at {
             return;
         }
         let Some(controller) = process.quorum.status().leader.map(|id| id.get()) else { return };
@@ -366,11 +367,8 @@ impl Node {
     }
 
     fn poll_partitions(&mut self, tick: Tick, cx: &mut NodeContext<'_>) {
-        let Some((process, epoch)) =
-            self.process.as_mut().and_then(|process| process.epoch.map(|epoch| (process, epoch)))
-        else {
-            return;
-        };
+        let Some(process) = &mut self.process else { return };
+        let Some(epoch) = process.epoch else { return };
         // Without contact to a controller, a node keeps serving only if too few peers are alive to
         // elect one without it.
         let live_peers_count = self.voters.len() - 1 - process.exited_peers.len();
@@ -385,7 +383,9 @@ impl Node {
         }
         process.maintenance_at = cx.now + MAINTENANCE_MS;
         for part in process.parts.values_mut() {
-            process.exited_peers.iter().for_each(|id| part.driver().handle_broker_exit(tick, *id));
+            for id in &process.exited_peers {
+                part.driver().handle_broker_exit(tick, *id);
+            }
             part.compact(cx);
         }
     }
@@ -398,7 +398,7 @@ impl Node {
             Message::Raft(bytes) => {
                 let message = RaftMessage::decode(bytes).expect("what was encoded");
                 // A reordered message may be rejected, which is harmless.
-                drop(process.quorum.receive(message));
+                let _ = process.quorum.receive(message);
                 // Sometimes skip the drain, so that several messages share one sync.
                 if cx.random.u32(0..5) > 0 {
                     self.drain(cx);
@@ -437,18 +437,16 @@ impl Node {
             Message::Produce { call, partition, bytes, acks } => {
                 let Some(part) = process.parts.get_mut(&partition) else { return };
                 let params = AppendParams { epoch: None, acks, may_buffer: cx.random.bool() };
-                if !part.produce(tick, bytes, ProduceRequest { client: from, call, params }, cx)
-                    && acks != Acks::None
-                {
+                let request = ProduceRequest { client: from, call, params };
+                let is_accepted = part.produce(tick, bytes, request, cx);
+                if !is_accepted && acks != Acks::None {
                     cx.sends.push((from, Message::Produced { call, first: None }));
                 }
             }
             Message::Read { call, partition, from: offset } => {
                 let Some(part) = process.parts.get_mut(&partition) else { return };
-                cx.sends.push((
-                    from,
-                    Message::ReadResponse { call, bytes: part.serve_consumer(offset) },
-                ));
+                let bytes = part.serve_consumer(offset);
+                cx.sends.push((from, Message::ReadResponse { call, bytes }));
             }
             Message::Group { call, request: requested } => {
                 groups::handle_request(process, (from, call), requested, tick, cx)
@@ -459,7 +457,9 @@ impl Node {
             Message::Produced { call, first } => {
                 transactions::handle_marker_response(process, call, first.is_some(), tick, cx)
             }
-            Message::Share(message) => _ = share::receive(process, from, message, tick, cx),
+            Message::Share(message) => {
+                share::receive(process, from, message, tick, cx);
+            }
             Message::ShareRecords { .. }
             | Message::ReadResponse { .. }
             | Message::GroupResponse { .. }
@@ -603,7 +603,8 @@ impl Node {
     pub fn drain(&mut self, cx: &mut NodeContext<'_>) {
         let Some(process) = &mut self.process else { return };
         let mut outputs = Vec::new();
-        if process.quorum.drain(&mut outputs).is_err() {
+        let drained = process.quorum.drain(&mut outputs);
+        if drained.is_err() {
             cx.must_exit = true;
             return;
         }
@@ -619,7 +620,9 @@ impl Node {
                 }
                 Output::Restore { index, state } => {
                     process.image = ClusterImage::default();
-                    read_records(state).iter().for_each(|record| process.image.apply(record));
+                    for record in &read_records(state) {
+                        process.image.apply(record);
+                    }
                     process.applied = index;
                     applied = true;
                 }
@@ -669,7 +672,9 @@ impl Node {
     fn apply(&mut self, index: u64, term: u64, entry: Bytes, cx: &mut NodeContext<'_>) {
         let Some(process) = &mut self.process else { return };
         let records = read_records(entry);
-        records.iter().for_each(|record| process.image.apply(record));
+        for record in &records {
+            process.image.apply(record);
+        }
         process.applied = index;
         if index > cx.metadata.index {
             assert!(
@@ -677,7 +682,9 @@ impl Node {
                 "entries are applied in order"
             );
             cx.metadata.index = index;
-            records.iter().for_each(|record| cx.metadata.image.apply(record));
+            for record in &records {
+                cx.metadata.image.apply(record);
+            }
             cx.metadata_changed = true;
         }
         if let Some((proposed, replies)) =
@@ -691,9 +698,11 @@ impl Node {
     fn compact(&mut self) {
         let Some(process) = &mut self.process else { return };
         let mut state = BytesMut::new();
-        process.image.to_records().iter().for_each(|record| put_record(&mut state, record));
+        for record in &process.image.to_records() {
+            put_record(&mut state, record);
+        }
         // The next drain reports a full disk.
-        drop(process.quorum.compact(process.applied, state.freeze()));
+        let _ = process.quorum.compact(process.applied, state.freeze());
     }
 
     /// Deletes the replicas that are no longer assigned to this node, including those that were
@@ -723,10 +732,12 @@ impl Node {
     pub fn trim(&mut self, partition: i32, to: Offset, cx: &mut NodeContext<'_>) {
         let Some(process) = &mut self.process else { return };
         let Some(part) = process.parts.get_mut(&partition) else { return };
+        let to = if cx.bug == Some(Bug::TooMuchDeleted) { None } else { Some(to) };
         // Every node gets the request, and all but the leader reject it.
-        let _ =
-            part.driver().delete_records(Some(to).filter(|_| cx.bug != Some(Bug::TooMuchDeleted)));
-        process.parts.values_mut().for_each(SimPartition::delete_old_segments);
+        let _ = part.driver().delete_records(to);
+        for part in process.parts.values_mut() {
+            part.delete_old_segments();
+        }
     }
 
     /// Applies the current metadata to this node's replicas: opens new ones, deletes removed ones
@@ -736,9 +747,10 @@ impl Node {
         let Some(process) = &mut self.process else { return };
         let is_registered =
             process.image.broker(self.id).is_some_and(|broker| Some(broker.epoch) == process.epoch);
-        let Some(topic) = process.image.topic("t").cloned().filter(|_| is_registered) else {
+        if !is_registered {
             return;
-        };
+        }
+        let Some(topic) = process.image.topic("t").cloned() else { return };
         self.delete_removed_replicas(&topic, cx);
         let Some(process) = &mut self.process else { return };
         let active = active_brokers(&process.image);

@@ -240,7 +240,8 @@ impl SimPartition {
     }
 
     pub fn set_isolated(&mut self, tick: Tick, is_isolated: bool) {
-        if std::mem::replace(&mut self.is_isolated, is_isolated) != is_isolated {
+        if self.is_isolated != is_isolated {
+            self.is_isolated = is_isolated;
             self.driver().set_isolated(tick, is_isolated);
         }
     }
@@ -287,12 +288,12 @@ impl SimPartition {
         let Ok((written, _jobs)) = self.driver.append(&batch, request.params, tick, WALL) else {
             return false;
         };
-        if cx.bug == Some(Bug::DedupeNotRebuilt)
-            && self.seen_producers.insert((written.epoch, batch.header.producer_id))
-            && written.appended.duplicate
-        {
-            batch.header.producer_id = -1;
-            let _ = self.driver.append(&batch, request.params, tick, WALL);
+        if cx.bug == Some(Bug::DedupeNotRebuilt) {
+            let is_new = self.seen_producers.insert((written.epoch, batch.header.producer_id));
+            if is_new && written.appended.duplicate {
+                batch.header.producer_id = -1;
+                let _ = self.driver.append(&batch, request.params, tick, WALL);
+            }
         }
         if may_be_replaced {
             cx.checks.fail(Invariant::SingleLeader, || {
@@ -399,11 +400,9 @@ impl SimPartition {
                 let decompressed =
                     batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
                 let header = *decompressed.header();
-                aborting.extend(
-                    listed
-                        .extract_if(.., |txn| txn.first <= header.last_offset())
-                        .map(|txn| txn.producer_id),
-                );
+                for txn in listed.extract_if(.., |txn| txn.first <= header.last_offset()) {
+                    aborting.insert(txn.producer_id);
+                }
                 for record in decompressed.records().map(|record| record.expect("valid")) {
                     if !header.attributes.is_control() && !aborting.contains(&header.producer_id) {
                         records.push((
@@ -530,10 +529,9 @@ impl SimPartition {
     pub fn compact(&mut self, cx: &NodeContext<'_>) {
         if cx.checks.damaged.contains_key(&(self.me, self.index)) {
             // A job that was planned before the fault may fail, but must not hide the damage.
-            let _ = self
-                .compaction
-                .take()
-                .map(|job| job.run(|segment| self.driver().apply_compaction(segment)));
+            if let Some(job) = self.compaction.take() {
+                let _ = job.run(|segment| self.driver().apply_compaction(segment));
+            }
             return;
         }
         if let Some(job) = self.compaction.take() {
@@ -546,20 +544,19 @@ impl SimPartition {
         }
         let now = WallMs(cx.now.cast_signed());
         let driver = self.driver();
-        while let Some(job) = driver
-            .log()
-            .and_then(|log| log.closed_flush_job().expect("no storage fault is injected"))
-        {
-            driver.apply_flush(job.run(), now).expect("no storage fault is injected");
+        while let Some(log) = driver.log() {
+            let job = log.closed_flush_job().expect("no storage fault is injected");
+            let Some(job) = job else { break };
+            let flushed = job.run();
+            driver.apply_flush(flushed, now).expect("no storage fault is injected");
         }
         self.compaction = driver.plan_compaction(now).expect("no storage fault is injected");
     }
 
     /// Deletes the segments below the log start offset.
     pub fn delete_old_segments(&mut self) {
-        if let Some(removal) =
-            self.driver().housekeeping(WALL, true).expect("no storage fault is injected").removal
-        {
+        let jobs = self.driver().housekeeping(WALL, true).expect("no storage fault is injected");
+        if let Some(removal) = jobs.removal {
             removal.run().expect("no storage fault is injected");
         }
     }

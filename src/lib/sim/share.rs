@@ -149,7 +149,9 @@ pub fn poll(process: &mut Process, cx: &mut NodeContext<'_>) -> Option<()> {
         let committed = coordinator
             .responses
             .extract_if(.., |(end, ..)| *end <= part.replica().high_watermark());
-        cx.sends.extend(committed.map(|(_, to, response)| (to, Message::Share(response))));
+        for (_, to, response) in committed {
+            cx.sends.push((to, Message::Share(response)));
+        }
     }
     let leader = process
         .share
@@ -277,10 +279,10 @@ fn coordinate(
         let mut groups = ShareGroups::new(part.log().end().get());
         for (_, logged) in records(part.log(), part.log().start(), part.log().end()) {
             let value = Some(Bytes::from(logged.value)).filter(|value| !value.is_empty());
-            ShareRecord::decode(&logged.key.into(), value.as_ref())
-                .expect("it is valid")
-                .into_iter()
-                .for_each(|record| groups.apply(record));
+            let decoded = ShareRecord::decode(&logged.key.into(), value.as_ref());
+            if let Some(record) = decoded.expect("it is valid") {
+                groups.apply(record);
+            }
         }
         groups.replayed(now);
         Coordinator { epoch, groups, responses: Vec::new() }

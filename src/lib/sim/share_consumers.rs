@@ -57,29 +57,31 @@ impl ShareConsumer {
         let headers: Vec<_> = split_batches(batches)
             .map(|batch| *batch.expect("batches are complete").header())
             .collect();
-        let mut process = |offset| match random.u32(0..50) {
-            _ if !headers
-                .iter()
-                .any(|header| (header.base_offset..=header.last_offset()).contains(&offset)) =>
-            {
-                GAP
-            }
-            0 => RENEW,
-            1..8 => RELEASE,
-            _ => {
-                checks.share.processed.insert(offset);
-                ACCEPT
-            }
-        };
-        let acknowledgements =
-            acquired.iter().map(|&AcquiredRecords { first_offset, last_offset, .. }| {
-                AcknowledgementBatch {
-                    first_offset,
-                    last_offset,
-                    acknowledge_types: (first_offset..=last_offset).map(&mut process).collect(),
+        let mut acknowledgements = Vec::new();
+        for &AcquiredRecords { first_offset, last_offset, .. } in acquired {
+            let mut acknowledge_types = Vec::new();
+            for offset in first_offset..=last_offset {
+                let has_batch = headers
+                    .iter()
+                    .any(|header| (header.base_offset..=header.last_offset()).contains(&offset));
+                let kind = match random.u32(0..50) {
+                    _ if !has_batch => GAP,
+                    0 => RENEW,
+                    1..8 => RELEASE,
+                    _ => ACCEPT,
+                };
+                if kind == ACCEPT {
+                    checks.share.processed.insert(offset);
                 }
+                acknowledge_types.push(kind);
+            }
+            acknowledgements.push(AcknowledgementBatch {
+                first_offset,
+                last_offset,
+                acknowledge_types,
             });
-        self.unsent.push(acknowledgements.collect());
+        }
+        self.unsent.push(acknowledgements);
     }
 }
 
@@ -138,17 +140,15 @@ impl Checks {
         batches: &[AcknowledgementBatch],
     ) {
         for (offset, kind) in each_offset(batches) {
-            match self.share.locks.remove(&(epoch, offset)).filter(|(_, until)| now < *until) {
+            let lock = self.share.locks.remove(&(epoch, offset));
+            match lock.filter(|(_, until)| now < *until) {
                 Some((holder, _)) if holder != member => {
                     self.fail(Invariant::ShareExclusion, || {
                         format!("member {member} acknowledged offset {offset} of member {holder}")
                     });
                 }
                 Some(_) if kind == RENEW => {
-                    _ = self
-                        .share
-                        .locks
-                        .insert((epoch, offset), (member, now.plus_ms(LOCK_MS.into())))
+                    self.share.locks.insert((epoch, offset), (member, now.plus_ms(LOCK_MS.into())));
                 }
                 Some(_) | None => (),
             }

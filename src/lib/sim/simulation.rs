@@ -1,8 +1,7 @@
 //! One simulation run: the clock, the network and fault injection, followed by a phase in which the
 //! cluster must recover.
-//!
-//! I1, I2 and so on are the invariants in `report.rs`.
 
+mod invariants;
 mod stale;
 mod storage;
 
@@ -16,18 +15,17 @@ use super::classic_members::{ClassicMember, REQUEST_TIMEOUT_MS};
 use super::clients::{Consumer, Outgoing, Producer};
 use super::consumer_members::ConsumerMember;
 use super::disk::tear_log;
-use super::groups::{GROUP_PARTITION, SHARED_PARTITIONS};
+use super::groups::GROUP_PARTITION;
 use super::node::{CommittedMetadata, Message, Node, NodeContext};
-use super::partition::{KEYED_PARTITION, dir_name, is_compacted};
+use super::partition::{KEYED_PARTITION, dir_name};
 use super::report::{Invariant, Scenario, Summary, Violation};
 use super::share_consumers::ShareConsumer;
-use super::transactions::TXN_PARTITION;
 use super::txn_producers::TxnProducer;
 use crate::controller::{Command, NewTopic, Partition, Reassignment, Replication};
 use crate::log::Shutdown;
 use crate::partition::planted::plant;
 use crate::replica::{Acks, ReplicaConfig};
-use crate::types::{BrokerId, LeaderEpoch, Offset};
+use crate::types::{BrokerId, Offset};
 
 /// Two plain partitions, one for each coordinator, and [`KEYED_PARTITION`].
 const PARTITIONS: i32 = 5;
@@ -125,12 +123,14 @@ impl Simulation {
         let lag_ms_max = if random.u32(0..4) == 0 { LONG_LAG_MS } else { 400 };
         let rules = ReplicaConfig { min_in_sync, lag_ms_max, elects_uncleanly: false };
         let voters: Vec<BrokerId> = (1..=count).map(id).collect();
-        let node = |number: i32, rate: u64| {
+
+        let mut nodes = BTreeMap::new();
+        for number in 1..=count {
+            let clock_rate = random.u64(950..1_050);
             let node_dir = dir.path().join(number.to_string());
             std::fs::create_dir(&node_dir).expect("the directory is writable");
-            (number, Node::new(id(number), &voters, node_dir, rules, bug, rate))
-        };
-        let nodes = (1..=count).map(|number| node(number, random.u64(950..1_050))).collect();
+            nodes.insert(number, Node::new(id(number), &voters, node_dir, rules, bug, clock_rate));
+        }
         let producers = vec![
             Producer::new(101, 0, Acks::All, true),
             Producer::new(102, 1, Acks::All, true),
@@ -206,10 +206,12 @@ impl Simulation {
             if let Some(trace) = &mut self.trace {
                 trace.write(format!("{now} {event:?} {}", self.random.get_seed()).as_bytes());
             }
-            let has_recovered = self.is_recovering
-                && matches!(event, SimEvent::Clients)
-                && self.has_recovered()
-                && !self.restore_last_backup();
+            let mut has_recovered =
+                self.is_recovering && matches!(event, SimEvent::Clients) && self.has_recovered();
+            if has_recovered {
+                let must_go_on = self.restore_last_backup();
+                has_recovered = !must_go_on;
+            }
             if has_recovered {
                 self.check_undamaged();
                 self.check_final();
@@ -419,28 +421,24 @@ impl Simulation {
         let may_begin = !self.is_recovering && self.metadata.image.topic("t").is_some();
         let mut outgoing: Vec<(i32, Outgoing, Option<i32>)> = Vec::new();
         for producer in &mut self.producers {
-            let id = producer.id;
-            outgoing.extend(
-                producer
-                    .poll(now, may_begin, &mut self.random)
-                    .into_iter()
-                    .map(|wish| (id, wish, None)),
-            );
+            for request in producer.poll(now, may_begin, &mut self.random) {
+                outgoing.push((producer.id, request, None));
+            }
         }
         for txn_producer in &mut self.txn_producers {
-            let id = txn_producer.id;
-            outgoing.extend(
-                txn_producer
-                    .poll(now, may_begin, &mut self.random)
-                    .into_iter()
-                    .map(|wish| (id, wish, None)),
-            );
+            for request in txn_producer.poll(now, may_begin, &mut self.random) {
+                outgoing.push((txn_producer.id, request, None));
+            }
         }
         for consumer in &mut self.consumers {
-            outgoing.extend(consumer.poll(now).map(|wish| (consumer.id, wish, None)));
+            if let Some(request) = consumer.poll(now) {
+                outgoing.push((consumer.id, request, None));
+            }
         }
         for consumer in &mut self.share_consumers {
-            outgoing.extend(consumer.poll(&mut self.random).map(|wish| (consumer.id, wish, None)));
+            if let Some(request) = consumer.poll(&mut self.random) {
+                outgoing.push((consumer.id, request, None));
+            }
         }
         for member in &mut self.classic_members {
             let request = member.poll(now, self.is_recovering, &mut self.random);
@@ -462,10 +460,11 @@ impl Simulation {
             // Look up the leader in a random node's metadata, which may be stale.
             let up: Vec<&Node> =
                 self.nodes.values().filter(|node| node.process.is_some()).collect();
-            let Some(request) = (!up.is_empty()).then(|| up[self.random.usize(0..up.len())]) else {
+            if up.is_empty() {
                 continue;
-            };
-            let image = request.process.as_ref().map(|process| &process.image);
+            }
+            let asked = up[self.random.usize(0..up.len())];
+            let image = asked.process.as_ref().map(|process| &process.image);
             let leader = image.and_then(|image| {
                 Some(
                     image
@@ -569,9 +568,11 @@ impl Simulation {
             14..20 => self.lose_power(target),
             20..26 => self.lose_quorum_disk(target),
             26..28 => self.nodes.get(&node).expect("a node").disk.set_full(true),
-            28..32 => self.nodes.values().for_each(|node| node.disk.set_full(false)),
+            28..32 => self.free_disks(),
             32..42 => self.isolate(target),
-            42..48 => _ = self.blocked_links.insert((node, other)),
+            42..48 => {
+                self.blocked_links.insert((node, other));
+            }
             48..66 => self.blocked_links.clear(),
             66..72 => self.loss_percent = self.random.u32(0..25),
             72..76 => self.loss_percent = 0,
@@ -616,7 +617,8 @@ impl Simulation {
     /// transactions that idempotent producers no longer need.
     fn plan_trim(&mut self, partition: i32) {
         if self.txn_producers.iter().any(TxnProducer::is_writing) {
-            return self.schedule(self.now + 20, SimEvent::PlanTrim { partition });
+            self.schedule(self.now + 20, SimEvent::PlanTrim { partition });
+            return;
         }
         let leader = self
             .partition(partition)
@@ -700,293 +702,19 @@ impl Simulation {
         self.loss_percent = 0;
         self.delay_ms_max = 3;
         self.late_permille = 0;
-        for node in self.nodes.values() {
-            node.disk.set_full(false);
-        }
+        self.free_disks();
         for node in self.nodes.keys().copied().collect::<Vec<_>>() {
             self.schedule(self.now + 50, SimEvent::Start { node });
         }
     }
 
+    fn free_disks(&self) {
+        for node in self.nodes.values() {
+            node.disk.set_full(false);
+        }
+    }
+
     fn partition(&self, at: i32) -> Option<Arc<Partition>> {
         self.metadata.image.topic("t")?.partitions.get(usize::try_from(at).ok()?).cloned()
-    }
-
-    /// Returns a replica's log end offset, and the leader epoch of its record before `upto`.
-    fn log_position(
-        &self,
-        node: BrokerId,
-        partition: i32,
-        upto: Offset,
-    ) -> (Offset, Option<LeaderEpoch>) {
-        let Some(sim_node) = self.nodes.get(&node.get()) else { return (Offset::ZERO, None) };
-        match sim_node.process.as_ref().and_then(|process| process.parts.get(&partition)) {
-            Some(part) => {
-                let last = Offset::new(upto.get() - 1).filter(|last| *last < part.log().end());
-                (part.log().end(), last.and_then(|last| part.log().epoch_at(last)))
-            }
-            None => (sim_node.log_ends.get(&partition).copied().unwrap_or(Offset::ZERO), None),
-        }
-    }
-
-    /// Checks I3: every ISR member has the leader's records below the high watermark.
-    fn check_high_watermark(
-        &mut self,
-        at: i32,
-        epoch: LeaderEpoch,
-        leader: i32,
-        high_watermark: Offset,
-    ) {
-        self.clear_recovered_nodes();
-        let Some(partition) =
-            self.partition(at).filter(|partition| partition.leader_epoch == epoch)
-        else {
-            return;
-        };
-        let (_, reference) = self.log_position(id(leader), at, high_watermark);
-        for member in
-            partition.isr.iter().filter(|member| !self.nodes_with_data_loss.contains(&member.get()))
-        {
-            let (end, last_epoch) = self.log_position(*member, at, high_watermark);
-            if end < high_watermark || (last_epoch.is_some() && last_epoch != reference) {
-                self.checks.report_isr_member_behind(at, *member, high_watermark, end);
-            }
-        }
-    }
-
-    /// Checks I7: enough replicas have an acknowledged record. A node that has lost data since then
-    /// still counts.
-    fn check_min_isr(&mut self, at: i32, end: Offset) {
-        let Some(partition) = self.partition(at) else { return };
-        let holders = partition
-            .replicas
-            .iter()
-            .filter(|id| {
-                self.nodes_with_data_loss.contains(&id.get())
-                    || self.log_position(**id, at, end).0 >= end
-            })
-            .count();
-        self.checks.check_min_isr(
-            at,
-            end,
-            holders,
-            usize::try_from(self.min_in_sync).expect("small"),
-        );
-    }
-
-    /// Ends the exemption of nodes that lost data, once they have registered again and rejoined all
-    /// their ISRs.
-    fn clear_recovered_nodes(&mut self) {
-        let recovered = |node: &i32| {
-            let sim_node = &self.nodes[node];
-            let registered =
-                sim_node.process.as_ref().is_some_and(|process| process.epoch.is_some());
-            let parts = (0..PARTITIONS).filter_map(|at| self.partition(at));
-            registered
-                && !sim_node.unclean
-                && parts
-                    .filter(|p| p.replicas.contains(&id(*node)))
-                    .all(|p| p.isr.contains(&id(*node)))
-        };
-        let recovered: Vec<i32> =
-            self.nodes_with_data_loss.iter().copied().filter(recovered).collect();
-        recovered.iter().for_each(|node| _ = self.nodes_with_data_loss.remove(node));
-    }
-
-    /// Whether all nodes run, all ISRs are complete, all logs end at the high watermark, and all
-    /// clients are idle.
-    fn has_recovered(&self) -> bool {
-        let is_partition_recovered = |at: i32| {
-            let Some(partition) = self.partition(at) else { return false };
-            let Some(leader) = partition.leader else { return false };
-            let is_moving = !partition.adding.is_empty() || !partition.removing.is_empty();
-            let parts: Vec<_> = partition
-                .replicas
-                .iter()
-                .filter_map(|id| self.nodes.get(&id.get())?.process.as_ref()?.parts.get(&at))
-                .collect();
-            let high_watermark = self
-                .nodes
-                .get(&leader.get())
-                .and_then(|sim_node| sim_node.process.as_ref()?.parts.get(&at))
-                .map(|part| part.replica().high_watermark());
-            let read = self
-                .consumers
-                .iter()
-                .filter(|consumer| consumer.partition == at)
-                .all(|consumer| Some(consumer.at) == high_watermark);
-            let share_start = self.nodes[&leader.get()]
-                .process
-                .as_ref()
-                .and_then(|process| process.share.start_offset());
-            read && !is_moving
-                && (!self.is_shared(at) || share_start == high_watermark.map(Offset::get))
-                && partition.isr.len() == partition.replicas.len()
-                && parts.len() == partition.replicas.len()
-                && parts.iter().all(|part| {
-                    Some(part.log().end()) == high_watermark
-                        && Some(part.replica().high_watermark()) == high_watermark
-                })
-        };
-        self.producers.iter().all(Producer::is_idle)
-            && self.txn_producers.iter().all(TxnProducer::is_idle)
-            && self.transactions_are_over()
-            && self.groups_have_recovered()
-            && self.checks.damaged.is_empty()
-            && self.nodes.values().all(|node| node.process.is_some())
-            && (0..PARTITIONS).all(is_partition_recovered)
-    }
-
-    fn is_shared(&self, at: i32) -> bool {
-        self.share_consumers.iter().any(|consumer| consumer.partition == at)
-    }
-
-    /// Whether all members of both groups are consuming and cover all partitions, the classic ones
-    /// in the same generation.
-    fn groups_have_recovered(&self) -> bool {
-        let reads: Vec<_> =
-            self.classic_members.iter().filter_map(ClassicMember::assignment).collect();
-        let read: BTreeSet<i32> =
-            reads.iter().flat_map(|(_, partitions)| partitions.iter().copied()).collect();
-        let all: BTreeSet<i32> = (0..SHARED_PARTITIONS).collect();
-        let given: Vec<BTreeSet<i32>> =
-            self.consumer_members.iter().filter_map(ConsumerMember::assignment).collect();
-        reads.len() == self.classic_members.len()
-            && reads.windows(2).all(|pair| pair[0].0 == pair[1].0)
-            && read == all
-            && given.len() == self.consumer_members.len()
-            && given.into_iter().flatten().collect::<BTreeSet<i32>>() == all
-    }
-
-    /// Checks I8: a member of the consumer group revokes a partition before another gets it, unless
-    /// its session may have expired.
-    fn check_consumer_ownership(&mut self) {
-        let mut readers: BTreeMap<i32, i32> = BTreeMap::new();
-        for member in &self.consumer_members {
-            for partition in member.live_partitions(self.now) {
-                if let Some(other) = readers.insert(partition, member.id) {
-                    self.checks.report_double_owner(partition, other, member.id);
-                }
-            }
-        }
-    }
-
-    /// Whether the coordinator has no open transaction, and no partition waits for a marker.
-    fn transactions_are_over(&self) -> bool {
-        let leads = |at: i32| {
-            let leader = self.partition(at)?.leader?;
-            self.nodes.get(&leader.get())?.process.as_ref()
-        };
-        let is_stable = |at: i32| {
-            leads(at)
-                .and_then(|process| process.parts.get(&at))
-                .is_some_and(|part| part.log().first_unstable(part.log().end()).is_none())
-        };
-        let coordinator = leads(TXN_PARTITION).and_then(|process| process.transactions.as_ref());
-        coordinator.is_some_and(|coordinator| coordinator.is_idle())
-            && (0..GROUP_PARTITION).chain([KEYED_PARTITION]).all(is_stable)
-    }
-
-    /// Checks I1: every ISR member has all committed records. Runs whenever the metadata changes or
-    /// a follower truncates.
-    fn check_isr(&mut self) {
-        self.clear_recovered_nodes();
-        for at in 0..PARTITIONS {
-            let Some(partition) = self.partition(at) else { return };
-            if self.isr_checked.insert(at, partition.partition_epoch)
-                == Some(partition.partition_epoch)
-            {
-                continue;
-            }
-            let Some((committed, epoch)) = self.checks.committed_end(at) else { continue };
-            for member in partition
-                .isr
-                .iter()
-                .filter(|member| !self.nodes_with_data_loss.contains(&member.get()))
-            {
-                let (end, last_epoch) = self.log_position(*member, at, committed);
-                if end < committed || last_epoch.is_some_and(|last_epoch| last_epoch.get() != epoch)
-                {
-                    self.checks.report_isr_member_incomplete(at, *member, end, committed);
-                }
-            }
-        }
-    }
-
-    fn check_final(&mut self) {
-        let idempotent: BTreeSet<i32> = self
-            .producers
-            .iter()
-            .filter(|producer| producer.idempotent)
-            .map(|producer| producer.id)
-            .collect();
-        for at in 0..PARTITIONS {
-            let Some(partition) = self.partition(at) else { continue };
-            let holders = self.nodes.values().filter(|node| partition.replicas.contains(&node.id));
-            let logs: Vec<_> = holders
-                .filter_map(|node| Some((node.id, node.process.as_ref()?.parts.get(&at)?.log())))
-                .collect();
-            if self.is_shared(at) {
-                self.checks.check_final_share(at, logs[0].1);
-            }
-            if is_compacted(at) {
-                logs.iter()
-                    .for_each(|(node, log)| self.checks.check_final_compacted(at, *node, log));
-            } else {
-                self.checks.check_final(at, &logs, &idempotent);
-            }
-        }
-        if self.has_stale_replicas {
-            self.nodes
-                .keys()
-                .copied()
-                .collect::<Vec<_>>()
-                .into_iter()
-                .for_each(|node| self.check_read_committed(node));
-        }
-        let leaders: Vec<_> = (0..GROUP_PARTITION)
-            .filter_map(|at| Some((at, self.partition(at)?.leader?.get())))
-            .collect();
-        let log_of = |(at, leader): &(i32, i32)| {
-            Some(self.nodes.get(leader)?.process.as_ref()?.parts.get(at)?.log())
-        };
-        let logs: Vec<_> = leaders.iter().filter_map(log_of).collect();
-        self.checks.check_final_transactions(&logs);
-    }
-
-    fn state(&self) -> String {
-        let part = |node: &Node, at: i32| {
-            let part = node.process.as_ref()?.parts.get(&at)?;
-            Some((
-                part.log().end().get(),
-                part.replica().high_watermark().get(),
-                part.replica().assignment().clone(),
-            ))
-        };
-        let nodes = self.nodes.values().map(|node| {
-            let process = node.process.as_ref();
-            let quorum = process.map(|process| {
-                format!(
-                    "{:?} epoch {:?} applied {}",
-                    process.quorum, process.epoch, process.applied
-                )
-            });
-            format!(
-                "node {}: {quorum:?} {:?}",
-                node.id,
-                (0..PARTITIONS).map(|at| part(node, at)).collect::<Vec<_>>()
-            )
-        });
-        let idle: Vec<bool> = self.producers.iter().map(Producer::is_idle).collect();
-        let partitions: Vec<_> = (0..PARTITIONS).map(|at| self.partition(at)).collect();
-        let brokers: Vec<_> = self.metadata.image.brokers().collect();
-        let classic_members: Vec<_> =
-            self.classic_members.iter().map(ClassicMember::assignment).collect();
-        let given: Vec<_> = self.consumer_members.iter().map(ConsumerMember::assignment).collect();
-        format!(
-            "seed {}\n{}\nidle {idle:?} {classic_members:?} {given:?}\n{partitions:?}\n{brokers:?}",
-            self.seed,
-            nodes.collect::<Vec<_>>().join("\n")
-        )
     }
 }

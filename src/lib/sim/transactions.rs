@@ -74,21 +74,20 @@ fn update_leadership(process: &mut Process, tick: Tick, cx: &mut NodeContext<'_>
         return;
     };
     let epoch = part.replica().assignment().leader_epoch;
-    let coordinator =
-        match process.transactions.take().filter(|coordinator| coordinator.epoch == epoch) {
-            Some(coordinator) => coordinator,
-            None => Coordinator {
-                epoch,
-                load_offset: part.log().end(),
-                transactions: None,
-                waiting: BTreeMap::new(),
-                last_ticket: 0,
-                appends: BTreeMap::new(),
-                late: BTreeMap::new(),
-                pending_markers: Vec::new(),
-                timeout_check_at: tick,
-            },
-        };
+    let coordinator = match process.transactions.take() {
+        Some(coordinator) if coordinator.epoch == epoch => coordinator,
+        _ => Coordinator {
+            epoch,
+            load_offset: part.log().end(),
+            transactions: None,
+            waiting: BTreeMap::new(),
+            last_ticket: 0,
+            appends: BTreeMap::new(),
+            late: BTreeMap::new(),
+            pending_markers: Vec::new(),
+            timeout_check_at: tick,
+        },
+    };
     let coordinator = process.transactions.insert(coordinator);
     if coordinator.transactions.is_none()
         && coordinator.load_offset <= part.replica().high_watermark()
@@ -163,10 +162,12 @@ pub fn poll(process: &mut Process, tick: Tick, cx: &mut NodeContext<'_>) {
     update_leadership(process, tick, cx);
     if let Some((coordinator, part)) =
         process.transactions.as_mut().zip(process.parts.get(&TXN_PARTITION))
-        && let Some((id, _)) =
-            coordinator.late.extract_if(.., |_, end| *end <= part.replica().high_watermark()).last()
     {
-        step(process, Event::Committed(id), tick, cx);
+        let high_watermark = part.replica().high_watermark();
+        let newest = coordinator.late.extract_if(.., |_, end| *end <= high_watermark).last();
+        if let Some((id, _)) = newest {
+            step(process, Event::Committed(id), tick, cx);
+        }
     }
     let Some(coordinator) = process.transactions.as_mut() else { return };
     let Some(transactions) = coordinator.transactions.as_ref() else { return };
@@ -177,9 +178,9 @@ pub fn poll(process: &mut Process, tick: Tick, cx: &mut NodeContext<'_>) {
     }
     if is_check_due {
         step(process, Event::AbortOverdue, tick, cx);
-    }
-    if let Some(coordinator) = process.transactions.as_mut().filter(|_| is_check_due) {
-        coordinator.timeout_check_at = tick.plus_ms(TIMEOUT_CHECK_MS);
+        if let Some(coordinator) = &mut process.transactions {
+            coordinator.timeout_check_at = tick.plus_ms(TIMEOUT_CHECK_MS);
+        }
     }
     send_markers(process, tick, cx);
 }
@@ -226,7 +227,10 @@ pub fn handle_marker_response(
     tick: Tick,
     cx: &mut NodeContext<'_>,
 ) {
-    let Some(coordinator) = process.transactions.as_mut().filter(|_| is_written) else { return };
+    if !is_written {
+        return;
+    }
+    let Some(coordinator) = process.transactions.as_mut() else { return };
     let Some(at) = coordinator
         .pending_markers
         .iter()
@@ -252,11 +256,8 @@ pub fn handle_append_outcome(
     tick: Tick,
     cx: &mut NodeContext<'_>,
 ) {
-    let Some(id) =
-        process.transactions.as_mut().and_then(|coordinator| coordinator.appends.remove(&call))
-    else {
-        return;
-    };
+    let Some(coordinator) = &mut process.transactions else { return };
+    let Some(id) = coordinator.appends.remove(&call) else { return };
     let event = match outcome {
         Outcome::Committed => Event::Committed(id),
         Outcome::TooFewInSync | Outcome::TimedOut => Event::Late(id, AppendFailure::NotReplicated),
@@ -293,7 +294,8 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
                     let call = process.next_call;
                     process.next_call += 1;
                     coordinator.appends.insert(call, id);
-                    if !append(process, &records, call, tick, cx) {
+                    let is_accepted = append(process, &records, call, tick, cx);
+                    if !is_accepted {
                         events.push_back(Event::Refused(id, AppendFailure::NotLeader));
                     }
                 }

@@ -97,7 +97,8 @@ impl TxnProducer {
         self.next_at = now + random.u64(RETRY_MS / 2..RETRY_MS);
         if may_begin && random.u32(0..60) == 0 {
             // Simulate a crash. Its messages may still be in flight when the next process starts.
-            (self.state, self.next_at) = (ProducerState::Uninitialized, now + random.u64(0..300));
+            self.state = ProducerState::Uninitialized;
+            self.next_at = now + random.u64(0..300);
             self.calls.clear();
             return Vec::new();
         }
@@ -129,11 +130,11 @@ impl TxnProducer {
                 fresh: None,
             },
             ProducerState::Writing(_, batches) => {
-                let batches = batches.clone();
-                return batches
-                    .into_iter()
-                    .map(|(partition, bytes)| self.produce(partition, bytes))
-                    .collect();
+                let mut outgoing = Vec::new();
+                for (partition, bytes) in batches.clone() {
+                    outgoing.push(self.produce(partition, bytes));
+                }
+                return outgoing;
             }
             ProducerState::Ready(_) => unreachable!("it has just started a transaction"),
         };
@@ -155,7 +156,10 @@ impl TxnProducer {
         first: Option<Offset>,
         random: &mut fastrand::Rng,
     ) {
-        let (Some(Some(partition)), Some(_)) = (self.calls.remove(&call), first) else { return };
+        let Some(Some(partition)) = self.calls.remove(&call) else { return };
+        if first.is_none() {
+            return;
+        }
         let ProducerState::Writing(producer, batches) = &mut self.state else { return };
         batches.remove(&partition);
         if batches.is_empty() {
@@ -167,7 +171,8 @@ impl TxnProducer {
 
     /// Handles the coordinator's response. `None` comes from a node that is not the coordinator.
     pub fn receive(&mut self, now: u64, call: u64, reply: Option<Reply>, checks: &mut Checks) {
-        let (Some(None), Some(reply)) = (self.calls.remove(&call), reply) else { return };
+        let Some(None) = self.calls.remove(&call) else { return };
+        let Some(reply) = reply else { return };
         self.next_at = now;
         // Ignore the responses to other attempts of the same request.
         self.calls.clear();

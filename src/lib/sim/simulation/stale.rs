@@ -24,8 +24,12 @@ impl Simulation {
     pub fn with_stale_replicas(mut self) -> Simulation {
         // A node may lose its logs only if acknowledged records are on another one.
         self.min_in_sync = 2;
-        self.nodes.values_mut().for_each(|node| node.rules.min_in_sync = 2);
-        self.txn_producers.iter_mut().for_each(|writer| writer.partitions.push(KEYED_PARTITION));
+        for node in self.nodes.values_mut() {
+            node.rules.min_in_sync = 2;
+        }
+        for writer in &mut self.txn_producers {
+            writer.partitions.push(KEYED_PARTITION);
+        }
         self.has_stale_replicas = true;
         self.expires_tombstones = true;
         self.faults_end_at += 1_000;
@@ -64,10 +68,8 @@ impl Simulation {
         if !self.backups.contains_key(&node) {
             self.kill(node);
             let sim_node = &self.nodes[&node];
-            self.backups.insert(
-                node,
-                Backup { files: read_files(&sim_node.dir), state: sim_node.stored_state() },
-            );
+            let files = read_files(&sim_node.dir);
+            self.backups.insert(node, Backup { files, state: sim_node.stored_state() });
         }
     }
 
@@ -76,8 +78,8 @@ impl Simulation {
         let served = self.metadata.image.broker(id(node)).and_then(|broker| broker.served_epoch);
         if self.may_lose_logs(node)
             && self.backups.get(&node).is_some_and(|backup| backup.state.epoch < served)
-            && let Some(backup) = self.backups.remove(&node)
         {
+            let Some(backup) = self.backups.remove(&node) else { return };
             self.checks.cover(Scenario::BackupRestored, true);
             self.overwrite(node, backup);
         }
@@ -94,13 +96,11 @@ impl Simulation {
         self.kill(node);
         self.nodes_with_data_loss.insert(node);
         let sim_node = self.nodes.get_mut(&node).expect("a node");
-        fs::remove_dir_all(&sim_node.dir)
-            .and_then(|()| fs::create_dir(&sim_node.dir))
-            .expect("the directory is writable");
+        fs::remove_dir_all(&sim_node.dir).expect("the directory is writable");
+        fs::create_dir(&sim_node.dir).expect("the directory is writable");
         for (path, bytes) in backup.files {
-            fs::create_dir_all(path.parent().expect("a file has one"))
-                .and_then(|()| fs::write(&path, bytes))
-                .expect("writes");
+            fs::create_dir_all(path.parent().expect("a file has one")).expect("writes");
+            fs::write(&path, bytes).expect("writes");
         }
         sim_node.set_stored_state(backup.state);
     }

@@ -65,7 +65,10 @@ impl Simulation {
             .iter()
             .map(|id| Some(self.part(*id, at)?.replica().high_watermark()))
             .min()??;
-        let part = self.part(node, at).filter(|_| intact.contains(&node) && intact.len() > 1)?;
+        if !intact.contains(&node) || intact.len() <= 1 {
+            return None;
+        }
+        let part = self.part(node, at)?;
         // Deleting old segments also brings the log's manifest up to date.
         part.delete_old_segments();
         let files = files_in(part.log().dir());
@@ -119,7 +122,9 @@ impl Simulation {
             self.log(node, at)?.repair_job(Offset::ZERO, now).expect("the disk is writable")?;
         let ids = self.part(node, at)?.driver().repair_peers(node);
         // Accessing the peers' logs writes their buffered appends.
-        ids.iter().for_each(|peer| _ = self.log(*peer, at));
+        for peer in &ids {
+            self.log(*peer, at);
+        }
         let (result, unavailable) = {
             let simulation = &*self;
             let source = |peer: BrokerId| {
@@ -128,29 +133,29 @@ impl Simulation {
                 })
             };
             let mut peers: Vec<_> = ids.iter().copied().map(source).collect();
-            (
-                job.run(&mut peers),
-                BTreeSet::from_iter(
-                    ids.iter()
-                        .zip(&peers)
-                        .filter(|(_, sim_node)| sim_node.is_unavailable())
-                        .map(|(id, _)| *id),
-                ),
-            )
+            let result = job.run(&mut peers);
+            let unavailable = ids.iter().zip(&peers).filter(|(_, source)| source.is_unavailable());
+            (result, BTreeSet::from_iter(unavailable.map(|(id, _)| *id)))
         };
         let log = self.log(node, at)?;
-        let result = result
-            .map(|mut made| assert!(log.repaired(&mut made, now).expect("the disk is writable")));
-        self.checks.repairs_count += usize::from(result.is_ok());
-        self.part(node, at)?.driver().end_repair_attempt(result.as_ref().err(), &unavailable);
+        let error = match result {
+            Ok(mut rebuilt) => {
+                let is_repaired = log.repaired(&mut rebuilt, now).expect("the disk is writable");
+                assert!(is_repaired);
+                self.checks.repairs_count += 1;
+                None
+            }
+            Err(error) => Some(error),
+        };
+        self.part(node, at)?.driver().end_repair_attempt(error.as_ref(), &unavailable);
         Some(())
     }
 
     fn read(&self, node: BrokerId, peer: BrokerId, at: i32, from: Offset) -> Option<PeerRead> {
-        let process = self.nodes[&peer.get()]
-            .process
-            .as_ref()
-            .filter(|_| !self.blocked_links.contains(&(node.get(), peer.get())))?;
+        if self.blocked_links.contains(&(node.get(), peer.get())) {
+            return None;
+        }
+        let process = self.nodes[&peer.get()].process.as_ref()?;
         match process.parts.get(&at)?.log().read_for_repair(from, 4096, ReadFrom::Disk) {
             Ok(Some(slice)) => Some(PeerRead::Verified(slice.to_vec().ok()?.into())),
             Ok(None) | Err(ReadError::Damaged { .. } | ReadError::OutOfRange { .. }) => {
