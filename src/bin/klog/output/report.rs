@@ -48,7 +48,7 @@ impl<R: Row> Report<R> {
 }
 
 /// A result list that is printed as a table, or with `--json` as an array of objects.
-pub struct Report {
+pub struct OldReport {
     out: Output,
     list: &'static str,
     headers: &'static [&'static str],
@@ -57,10 +57,10 @@ pub struct Report {
     failed: bool,
 }
 
-impl Report {
+impl OldReport {
     /// `list` is the key of the array in the JSON object.
-    pub fn new(out: Output, list: &'static str, headers: &'static [&'static str]) -> Report {
-        Report { out, list, headers, rows: Vec::new(), objects: Vec::new(), failed: false }
+    pub fn new(out: Output, list: &'static str, headers: &'static [&'static str]) -> OldReport {
+        OldReport { out, list, headers, rows: Vec::new(), objects: Vec::new(), failed: false }
     }
 
     /// Adds an item that succeeded.
