@@ -8,11 +8,11 @@ use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use klog::wire::api::ApiKey;
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 
-use crate::cli_records::{check, klog, lines, ok};
-use crate::proxy::ProxiedNode;
-use crate::raw::RawConnection;
+use crate::support::cli::{check, klog, lines, ok};
+use crate::support::proxy::ProxiedNode;
+use crate::support::raw::RawConnection;
+use crate::support::txn::{ID, TOPIC, init, produce};
 use crate::support::{Node, TEST_TIMEOUT, until};
-use crate::txn_offsets::{ID, TOPIC, init, produce};
 
 /// Polls until the consumer gets an event for which `is_awaited` holds.
 async fn poll_until(consumer: &mut Consumer, is_awaited: fn(&Event) -> bool) {

@@ -5,7 +5,7 @@ use std::thread;
 use serde_json::json;
 
 use super::{User, http_get};
-use crate::oauth::{broker_with_file, now, token_with};
+use crate::support::oauth::{broker_with_file, now, token_with};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 const SCRAM: &str =

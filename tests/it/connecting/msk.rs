@@ -13,8 +13,8 @@ use percent_encoding::percent_decode_str;
 use ring::{digest, hmac};
 
 use super::User;
-use crate::cli_records::ok;
-use crate::proxy::ProxiedNode;
+use crate::support::cli::ok;
+use crate::support::proxy::ProxiedNode;
 use crate::support::{TEST_TIMEOUT, until};
 
 const HOST: &str = "b-1.my-east-2.abc123.c2.kafka.eu-west-1.amazonaws.invalid";

@@ -1,7 +1,7 @@
 //! OAuth for the schema registry client, against a mock registry and a mock token endpoint.
 
 use super::User;
-use crate::http_client::MockServer;
+use crate::support::mock_http::MockServer;
 
 const SCHEMA: &str = r#"{"schema":"\"int\""}"#;
 const CLIENT: &str = "bearer.auth.client.id=app\nbearer.auth.client.secret=s3cret";

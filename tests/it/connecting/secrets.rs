@@ -1,8 +1,8 @@
 //! Where stored secrets and local files may be sent, and what a console reveals without its token.
 
 use super::{User, http_get};
-use crate::http_client::MockServer;
 use crate::support::Node;
+use crate::support::mock_http::MockServer;
 
 const INHERIT: &str = "basic.auth.credentials.source=SASL_INHERIT";
 /// `app:s3cret`.

@@ -2,9 +2,8 @@
 
 use std::fs;
 
-use crate::cluster_secured::up_from;
-use crate::sandbox::{CommandOutput, Sandbox};
 use crate::support::Node;
+use crate::support::sandbox::{CommandOutput, Sandbox, up_from};
 
 #[test]
 fn a_current_profile_is_named_if_it_hides_a_local_cluster() {

@@ -9,10 +9,10 @@ use std::thread;
 use klog::client::{Client, ClientConfig, ConnectOptions};
 
 use super::{User, http_get};
-use crate::http_client::{MockServer, server_tls};
-use crate::in_process::Port;
+use crate::support::mock_http::{MockServer, server_tls};
+use crate::support::port::Port;
+use crate::support::tls::pem;
 use crate::support::{LONG_SESSION, Node, TEST_TIMEOUT, until};
-use crate::tls::pem;
 
 /// A SOCKS5 proxy that leads only to the addresses in its table.
 pub struct SocksProxy {

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, Stream
 
 use super::cli::{TLS, registry_url};
 use super::{ONE_COORDINATOR, Registry, broker, record_with};
-use crate::sandbox::{CommandOutput, Sandbox};
+use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::{Node, TEST_TIMEOUT};
 
 const PASSWORD: &str = "secret";

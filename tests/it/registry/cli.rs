@@ -14,8 +14,8 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 
 use super::{ONE_COORDINATOR, record_with};
-use crate::sandbox::{CommandOutput, Sandbox};
 use crate::support::Node;
+use crate::support::sandbox::{CommandOutput, Sandbox};
 
 pub const TLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tls");
 

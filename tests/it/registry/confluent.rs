@@ -4,8 +4,8 @@
 use serde_json::{Value, json};
 
 use super::{Registry, broker};
-use crate::sandbox::Sandbox;
 use crate::support::Node;
+use crate::support::sandbox::Sandbox;
 
 /// Starts a registry on a topic that has these values as first versions, with ids from 1.
 fn inherit(node: &Node, sandbox: &Sandbox, versions: &[Value]) -> Registry {

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{Registry, broker};
-use crate::sandbox::Sandbox;
+use crate::support::sandbox::Sandbox;
 
 fn money(first: &str, second: &str) -> Value {
     json!({ "type": "record", "name": "Money", "fields": [{ "name": first, "type": "int" }, { "name": second, "type": "int" }] })

@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 
 use klog::client::{Client, ClientConfig, NewRecord, Producer};
@@ -12,7 +13,7 @@ use klog::types::TopicName;
 use serde_json::{Value, json};
 
 use super::{ONE_COORDINATOR, Registry, broker, record_with};
-use crate::sandbox::Sandbox;
+use crate::support::sandbox::Sandbox;
 use crate::support::{LONG_SESSION, Node, TEST_TIMEOUT, until};
 
 const EVERYTHING: &str = "/schemas?deleted=true";

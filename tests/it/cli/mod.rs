@@ -1,0 +1,32 @@
+//! The client subcommands of `klog`.
+
+mod avro_files;
+mod consume;
+mod consumer_protocol;
+mod follow;
+mod group;
+mod input_limits;
+mod lag;
+mod log;
+mod lost_responses;
+mod offline_replicas;
+mod old_brokers;
+mod on_call;
+mod optional_apis;
+mod parallel;
+mod partial_results;
+mod pipelining;
+mod produce;
+mod records;
+mod schemas;
+mod scripts;
+mod share;
+mod slow_reader;
+mod stale_leaders;
+mod terminal;
+mod time_range;
+mod top;
+mod topic;
+mod txn;
+mod unresponsive;
+mod wait;

@@ -1,0 +1,118 @@
+//! Inputs and fetches that are large enough for `klog produce` and `klog consume` to use several
+//! threads.
+
+use std::fmt::Write as _;
+use std::io::Write as _;
+
+use crate::support::Node;
+use crate::support::cli::{klog, ok};
+
+const COUNT: usize = 30_000;
+
+fn document(number: usize) -> String {
+    format!(r#"{{"id":"{number}","note":"x,{{y}}\n{number},z, and some more text"}}"#)
+}
+
+fn joined(numbers: impl Iterator<Item = usize>, line: impl Fn(usize) -> String) -> String {
+    numbers.map(|number| line(number) + "\n").collect()
+}
+
+#[track_caller]
+fn assert_same(actual: &[u8], expected: &str) {
+    let actual = String::from_utf8_lossy(actual);
+    assert_eq!(
+        actual.lines().zip(expected.lines()).find(|(actual, expected)| actual != expected),
+        None
+    );
+    assert_eq!(actual.len(), expected.len());
+}
+
+#[test]
+fn large_csv_keeps_its_order_and_line_numbers() {
+    let node = Node::start();
+    let mut csv = "id,note\n".to_owned();
+    for number in 0..COUNT {
+        let extra = if number == 29_000 { ",3" } else { "" };
+        writeln!(csv, "{number},\"x,{{y}}\n{number},z, and some more text\"{extra}").unwrap();
+    }
+    let output = klog(
+        &node,
+        &["produce", "t", "--input", "csv", "-z", "zstd", "-X", "batch.size=50000"],
+        csv.as_bytes(),
+    );
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        !output.status.success()
+            && errors.contains("line 58002")
+            && errors.contains("record 29001"),
+        "{errors}"
+    );
+    assert_same(
+        &ok(&node, &["consume", "t", "-e"], b""),
+        &joined((0..COUNT).filter(|number| *number != 29_000), document),
+    );
+}
+
+#[test]
+fn records_before_the_end_of_truncated_compressed_json_are_stored() {
+    let node = Node::start();
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    write!(encoder, "[{}", (0..COUNT).map(|number| document(number) + ",").collect::<String>())
+        .unwrap();
+    encoder.flush().unwrap();
+    let output =
+        klog(&node, &["produce", "t", "--input", "json", "--key-field", "id"], encoder.get_ref());
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("the compressed data is truncated"),
+        "{output:?}"
+    );
+    assert_same(
+        &ok(&node, &["consume", "t", "-e", "-K", " "], b""),
+        &joined(0..COUNT, |number| format!("{number} {}", document(number))),
+    );
+}
+
+#[test]
+fn jq_output_keeps_its_order_and_stops_at_the_limit_or_error() {
+    let node = Node::start();
+    ok(
+        &node,
+        &["produce", "t", "-z", "lz4", "-X", "batch.size=100000"],
+        joined(0..COUNT, document).as_bytes(),
+    );
+    let numbers =
+        |numbers: &mut dyn Iterator<Item = usize>| joined(numbers, |number| number.to_string());
+    let filter = "select(.offset % 4 != 0) | .value.id";
+    let kept = || (0..COUNT).filter(|number| number % 4 != 0);
+    assert_same(
+        &ok(&node, &["consume", "t", "-e", "-c", "17001", "--jq", filter], b""),
+        &numbers(&mut kept().take(17_001)),
+    );
+    assert_same(
+        &ok(&node, &["consume", "t", "-o", "101:3002", "--jq", ".offset"], b""),
+        &numbers(&mut (101..3002)),
+    );
+    let output = klog(
+        &node,
+        &["consume", "t", "-e", "--jq", "if .offset >= 1000 then error(\"no\") else .offset end"],
+        b"",
+    );
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("--jq failed at t-0, offset 1000"),
+        "{output:?}"
+    );
+    assert_same(&output.stdout, &numbers(&mut (0..1000)));
+}
+
+#[test]
+fn a_group_resumes_after_the_last_record_that_was_formatted_ahead() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], joined(0..COUNT, document).as_bytes());
+    let consume = |count| {
+        ok(&node, &["consume", "t", "-g", "g", "-o", "start", "-c", count, "--jq", ".offset"], b"")
+    };
+    assert_same(
+        &[consume("17001"), consume("2")].concat(),
+        &joined(0..17_003, |number| number.to_string()),
+    );
+}

@@ -1,0 +1,73 @@
+//! `consume -s` and `produce --value-schema`, against a broker with a schema registry.
+
+use std::net::TcpListener;
+use std::process::Command;
+
+use crate::support::Node;
+use crate::support::terminal::Terminal;
+use crate::support::transcript::check_against;
+
+const SCHEMAS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/schemas");
+
+fn node_with_registry() -> (Node, String) {
+    let node = Node::start_with(&["--registry-listen", "127.0.0.1:0"]);
+    let url = node
+        .ready_line()
+        .rsplit_once("registry ")
+        .unwrap()
+        .1
+        .trim_end()
+        .trim_end_matches(')')
+        .to_owned();
+    (node, url)
+}
+
+#[test]
+fn records_with_schemas() {
+    let (node, url) = node_with_registry();
+    check_against("schemas", &node, &[("KLOG_SCHEMA_REGISTRY_URL", &url), ("SCHEMAS", SCHEMAS)]);
+}
+
+#[test]
+fn only_a_terminal_decodes_by_default() {
+    let (node, url) = node_with_registry();
+    let run = |script: &str, code| {
+        let mut command = Command::new("sh");
+        command
+            .args([
+                "-c",
+                &format!("{script}; code=$?; echo finished; exit $code"),
+                env!("CARGO_BIN_EXE_klog"),
+            ])
+            .current_dir(SCHEMAS);
+        command.env("KLOG_BROKERS", node.address()).env("KLOG_SCHEMA_REGISTRY_URL", &url);
+        let terminal = Terminal::start(command);
+        terminal.wait_for_history("finished");
+        let shown = terminal.history();
+        assert_eq!(terminal.wait(), Some(code), "{script}: {shown}");
+        shown
+    };
+    run(
+        r#"echo '{"name":"Ada"}' | "$0" produce t --value-schema customer.avsc && printf '\0\0\0\0\7%s\n' a b | "$0" produce t"#,
+        0,
+    );
+
+    // This server closes every connection.
+    let broken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let unreachable = format!("--registry http://{}", broken.local_addr().unwrap());
+    std::thread::spawn(move || broken.incoming().for_each(drop));
+
+    for (flags, expected, failures_count, code) in [
+        ("", r#"{"name":"Ada"}"#, 1, 0),
+        ("-o 1", r"\x07b", 1, 0),
+        ("--raw", r"\x06Ada", 0, 0),
+        ("-f '%v{hex}'", "000000000106416461", 0, 0),
+        ("| cat -v", "^FAda", 0, 0),
+        (&unreachable, r"\x06Ada", 1, 0),
+        (&format!("{unreachable} -s auto"), "check the registry URL", 1, 1),
+    ] {
+        let shown = run(&format!("\"$0\" consume t -e {flags}"), code);
+        assert!(shown.contains(expected), "{flags}: {shown}");
+        assert_eq!(shown.matches("cannot decode").count(), failures_count, "{flags}: {shown}");
+    }
+}

@@ -1,0 +1,114 @@
+//! A time range selects records by their own timestamps, in `klog consume` and in the console.
+
+use crate::support::Node;
+use crate::support::cli::{check, klog, ok};
+use crate::support::console::Console;
+use crate::support::produce_process::{open_transaction, wait_for_exit};
+
+/// The timestamp of hour 0.
+const START_MS: i64 = 1_700_000_000_000;
+
+fn ms(hour: i64) -> i64 {
+    START_MS + hour * 3_600_000
+}
+
+fn range(start: i64, end: i64) -> String {
+    format!("@{}:@{}", ms(start), ms(end))
+}
+
+/// Creates topic `t`, with one record for each hour. Its key is `hN`.
+fn node_with(hours: impl IntoIterator<Item = i64>, flags: &[&str]) -> Node {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "t", "-c", "retention.ms=-1"], b"");
+    let input: String = hours
+        .into_iter()
+        .map(|hour| format!("{{\"id\":\"h{hour}\",\"at\":{}}}\n", ms(hour)))
+        .collect();
+    ok(
+        &node,
+        &[
+            &["produce", "t", "--input", "json", "--key-field", "id", "--timestamp-field", "at"],
+            flags,
+        ]
+        .concat(),
+        input.as_bytes(),
+    );
+    node
+}
+
+#[track_caller]
+fn check_keys(node: &Node, flags: &[&str], expected: &str) {
+    check(node, &[&["consume", "t", "-f", "%k "], flags].concat(), expected);
+}
+
+#[test]
+fn transaction_markers_neither_end_nor_start_a_range() {
+    let node = node_with(0..6, &["--txn", "import", "--txn-every", "2"]);
+    check_keys(&node, &["-o", &range(1, 5)], "h1 h2 h3 h4 ");
+    check_keys(&node, &["-o", &range(3, 5)], "h3 h4 ");
+    check_keys(&node, &["-o", &range(3, 5), "--order", "time"], "h3 h4 ");
+    check_keys(&node, &["-o", &format!("@{}", ms(3)), "-e", "-c", "2"], "h3 h4 ");
+    check_keys(&node, &["-o", &range(3, 4), "-g", "g"], "h3 ");
+    check_keys(&node, &["-o", &range(5, 6), "-g", "g"], "h4 h5 ");
+}
+
+#[test]
+fn late_records_are_printed_and_early_ones_are_not() {
+    let node = node_with([2, 9, 0, 3, 5, 1, 7], &[]);
+    check_keys(&node, &["-o", &range(1, 5)], "h2 h3 h1 ");
+    check_keys(&node, &["-o", &format!(":@{}", ms(2))], "h0 h1 ");
+    check_keys(&node, &["-o", &format!("@{}:end", ms(5))], "h9 h5 h7 ");
+    // Without an end, a time is only a position.
+    check_keys(&node, &["-o", &format!("@{}", ms(5)), "-c", "3"], "h9 h0 h3 ");
+}
+
+#[test]
+fn the_search_for_late_records_ends_after_100_000_newer_ones() {
+    let node = node_with([1], &[]);
+    for (key, hour, count) in [("h9", 9, 100_000), ("h2", 2, 1), ("h9", 9, 100_001), ("h3", 3, 1)] {
+        ok(
+            &node,
+            &["produce", "t", "-k", key, "--timestamp", &ms(hour).to_string()],
+            &b"\n".repeat(count),
+        );
+    }
+    check_keys(&node, &["-o", &range(0, 5)], "h1 h2 ");
+}
+
+#[test]
+fn a_group_commits_no_record_that_is_newer_than_its_range() {
+    let node = node_with([1, 9, 2], &[]);
+    let output = klog(&node, &["consume", "t", "-g", "g", "-f", "%k ", "-o", &range(0, 5)], b"");
+    assert_eq!(output.stdout, b"h1 ");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("t-0: the group stops at offset 1"),
+        "{output:?}"
+    );
+    check_keys(&node, &["-g", "g", "-e"], "h9 h2 ");
+}
+
+#[test]
+fn an_open_transaction_after_a_marker_is_reported() {
+    let node = node_with([1], &["--txn", "import"]);
+    let (child, stdin) = open_transaction(&node, "t", "open");
+    let output = klog(&node, &["consume", "t", "-f", "%k ", "-o", &range(0, 5)], b"");
+    assert_eq!(output.stdout, b"h1 ");
+    assert!(
+        String::from_utf8_lossy(&output.stderr)
+            .contains("only up to offset 2 of 4 because of an open transaction"),
+        "{output:?}"
+    );
+    drop(stdin);
+    assert_eq!(wait_for_exit(child).0, Some(0));
+}
+
+#[test]
+fn the_console_selects_the_same_records() {
+    let node = node_with([2, 9, 0, 3, 5, 1, 7], &["--txn", "import", "--txn-every", "2"]);
+    let console = Console::start(&node);
+    for path in ["export?format=jsonl", "scan?", "scan?before=0-99"] {
+        let body = console.get(&format!("/topics/t/{path}&from=@{}&to=@{}", ms(1), ms(5)));
+        let shown: Vec<i64> = (0..10).filter(|hour| body.contains(&format!("h{hour}"))).collect();
+        assert_eq!(shown, [1, 2, 3], "{path}: {body}");
+    }
+}

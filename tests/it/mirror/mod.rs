@@ -1,0 +1,8 @@
+//! `klog mirror`.
+
+mod changes;
+mod configs;
+mod groups;
+mod loops;
+mod progress;
+mod schemas;

@@ -1,0 +1,7 @@
+//! The documentation, the examples and the packages.
+
+mod docs;
+mod examples;
+#[cfg(target_os = "linux")]
+mod packaging;
+mod pages;

@@ -1,0 +1,9 @@
+//! Data directories under crashes, damage, full disks and failing system calls.
+
+mod crash;
+mod damage;
+#[cfg(target_os = "linux")]
+mod full_disk;
+mod many_files;
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+mod syscall_faults;
