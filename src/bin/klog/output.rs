@@ -1,5 +1,6 @@
 //! Prints data to stdout and diagnostics to stderr, as text or JSON, and asks for confirmation.
 
+pub mod keys;
 mod progress;
 pub mod report;
 
@@ -15,10 +16,12 @@ use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::progress::write_stderr;
 pub use self::progress::{Progress, Unit};
+use self::report::Row;
 use crate::error::hints::HintContext;
 use crate::error::{Failure, SilentExit, classify, is_broken_pipe};
 
@@ -37,6 +40,15 @@ pub struct Output {
     pub dry_run: bool,
     /// Leaked once per invocation, so that an `Output` can be copied into any thread or task.
     pub hints: &'static HintContext,
+}
+
+/// A [`Failure`] in JSON.
+#[derive(Serialize)]
+struct ErrorObject<'a> {
+    code: &'static str,
+    message: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<String>,
 }
 
 impl Default for Output {
@@ -86,11 +98,11 @@ impl Output {
     }
 
     pub fn error_json(&self, failure: &Failure) -> Value {
-        let mut error = json!({ "code": failure.code, "message": failure.message });
-        if let Some(hint) = self.hint(failure) {
-            error["hint"] = json!(hint);
-        }
-        error
+        json!(ErrorObject {
+            code: failure.code,
+            message: &failure.message,
+            hint: self.hint(failure)
+        })
     }
 
     /// Returns the text of a failure's hint.
@@ -144,12 +156,14 @@ impl Output {
 
     /// Prints the command's JSON object. A dry run is marked in the object, because its reader may
     /// not have seen the flags.
-    pub fn print_json(&self, value: &Value) -> io::Result<()> {
-        let Some(mut object) = value.as_object().filter(|_| self.dry_run).cloned() else {
-            return self.line(value.to_string());
-        };
-        object.insert("dry_run".to_owned(), Value::Bool(true));
-        self.line(Value::Object(object).to_string())
+    pub fn print_json(&self, object: &impl Serialize) -> io::Result<()> {
+        let mut value = json!(object);
+        if self.dry_run
+            && let Some(fields) = value.as_object_mut()
+        {
+            fields.insert("dry_run".to_owned(), Value::Bool(true));
+        }
+        self.line(value.to_string())
     }
 
     /// Prints a line of data.
@@ -166,6 +180,12 @@ impl Output {
         ignore_broken_pipe(self.write_table(headers, &rows))
     }
 
+    /// Prints rows as a table, whatever the output format.
+    pub fn print_rows<R: Row>(&self, rows: impl IntoIterator<Item = R>) -> io::Result<()> {
+        let cells: Vec<Vec<String>> = rows.into_iter().map(|row| row.cells()).collect();
+        self.table(R::HEADERS, &cells)
+    }
+
     fn write_table(&self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
         let mut stdout = io::stdout().lock();
         if !stdout.is_terminal() {
@@ -177,12 +197,14 @@ impl Output {
             }
             return stdout.flush();
         }
+
         let mut table = Table::new();
         table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
         if self.headers {
             table.set_header(headers.iter().map(|header| header.to_uppercase()));
         }
         table.add_rows(rows);
+
         // Wrap only between words, so that an address can still be copied from a narrow terminal.
         for (index, column) in table.column_iter_mut().enumerate() {
             let cells = rows.iter().filter_map(|row| row.get(index)).map(String::as_str);
@@ -193,6 +215,7 @@ impl Output {
                 u16::try_from(longest).unwrap_or(u16::MAX),
             )));
         }
+
         for line in table.lines() {
             writeln!(stdout, "{}", line.trim_end())?;
         }
@@ -215,22 +238,23 @@ impl Output {
             )
             .hint("use -y to confirm, or --dry-run to preview"));
         }
+
         let _ = io::stdout().flush();
         // Discard input that was typed or pasted before the prompt appeared.
         let _ = tcflush(io::stdin(), FlushArg::TCIFLUSH);
         let _ = write!(io::stderr(), "{} [y/N] ", visible(question));
         let _ = io::stderr().flush();
+
         let mut answer = String::new();
         let read = io::stdin().lock().read_line(&mut answer);
         if !answer.ends_with('\n') {
             write_stderr("\n");
         }
-        match (read, answer.trim().to_ascii_lowercase().as_str()) {
-            (Ok(_), "y" | "yes") => Ok(()),
-            (Ok(_) | Err(_), _) => {
-                Err(Failure::failed("unconfirmed", "cancelled: nothing was changed"))
-            }
+        let is_yes = matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes");
+        if read.is_err() || !is_yes {
+            return Err(Failure::failed("unconfirmed", "cancelled: nothing was changed"));
         }
+        Ok(())
     }
 }
 

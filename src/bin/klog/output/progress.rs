@@ -57,7 +57,10 @@ impl Output {
 pub(super) fn write_stderr(lines: &str) {
     let write = || _ = io::stderr().write_all(lines.as_bytes());
     let bar = ACTIVE_BAR.lock().ok().and_then(|active| active.as_ref()?.upgrade());
-    bar.map_or_else(write, |bar| bar.suspend(write));
+    match bar {
+        Some(bar) => bar.suspend(write),
+        None => write(),
+    }
 }
 
 /// What a progress bar counts.
@@ -109,6 +112,7 @@ impl Progress {
         // Include the time before the bar appeared, or the rate would be too high.
         let bar = bar.with_position(position).with_elapsed(self.started.elapsed());
         bar.set_draw_target(ProgressDrawTarget::stderr_with_hz(5));
+
         let template = match (self.unit, self.length) {
             (Unit::Bytes, Some(_)) => "{msg} {wide_bar} {bytes}/{total_bytes} {rate} {left}",
             (Unit::Bytes, None) => "{msg} {bytes} {rate}",
@@ -131,6 +135,7 @@ impl Progress {
             };
             bar.set_style(style.with_key("rate", rate).with_key("left", left));
         }
+
         bar.set_message(self.label.clone());
         activate(bar)
     }

@@ -19,61 +19,59 @@ pub trait Row: Serialize {
     fn cells(&self) -> Vec<String>;
 }
 
-/// A result list that is printed as a table, or with `--json` as an array of objects.
-pub struct Report<R> {
-    results: OldReport,
-    row_type: PhantomData<R>,
+/// An item that is one JSON object but any number of table rows, such as a topic with its
+/// partitions. A [`Row`] is an item with one row.
+pub trait Item: Serialize {
+    /// The table's columns.
+    const COLUMNS: &'static [&'static str];
+
+    /// Returns the cells of each row.
+    fn rows(&self) -> Vec<Vec<String>>;
 }
 
-impl<R: Row> Report<R> {
+impl<R: Row> Item for R {
+    const COLUMNS: &'static [&'static str] = R::HEADERS;
+
+    fn rows(&self) -> Vec<Vec<String>> {
+        vec![self.cells()]
+    }
+}
+
+/// A result list that is printed as a table, or with `--json` as an array of objects.
+pub struct Report<R> {
+    out: Output,
+    list: &'static str,
+    rows: Vec<Vec<String>>,
+    objects: Vec<Value>,
+    failed: bool,
+    item_type: PhantomData<R>,
+}
+
+impl<R: Item> Report<R> {
     /// `list` is the key of the array in the JSON object.
     pub fn new(out: Output, list: &'static str) -> Report<R> {
-        Report { results: OldReport::new(out, list, R::HEADERS), row_type: PhantomData }
+        Report {
+            out,
+            list,
+            rows: Vec::new(),
+            objects: Vec::new(),
+            failed: false,
+            item_type: PhantomData,
+        }
     }
 
     /// Adds an item that succeeded.
-    pub fn add(&mut self, row: R) {
-        self.results.add(row.cells(), json!(row));
+    pub fn add(&mut self, item: R) {
+        self.rows.extend(item.rows());
+        self.objects.push(json!(item));
     }
 
     /// Adds an item that failed. `key` is a struct with the fields that identify it.
     pub fn fail(&mut self, key: impl Serialize, error: impl Into<anyhow::Error>) {
-        self.results.fail(json!(key), error);
-    }
-
-    /// Prints the results. Fails if any item failed.
-    pub fn finish(self) -> anyhow::Result<()> {
-        self.results.finish()
-    }
-}
-
-/// A result list that is printed as a table, or with `--json` as an array of objects.
-pub struct OldReport {
-    out: Output,
-    list: &'static str,
-    headers: &'static [&'static str],
-    rows: Vec<Vec<String>>,
-    objects: Vec<Value>,
-    failed: bool,
-}
-
-impl OldReport {
-    /// `list` is the key of the array in the JSON object.
-    pub fn new(out: Output, list: &'static str, headers: &'static [&'static str]) -> OldReport {
-        OldReport { out, list, headers, rows: Vec::new(), objects: Vec::new(), failed: false }
-    }
-
-    /// Adds an item that succeeded.
-    pub fn add(&mut self, row: Vec<String>, object: Value) {
-        self.rows.push(row);
-        self.objects.push(object);
-    }
-
-    /// Adds an item that failed. `object` identifies it.
-    pub fn fail(&mut self, mut object: Value, error: impl Into<anyhow::Error>) {
         let failure = error::classify(&error.into());
         self.failed = true;
         if self.out.json {
+            let mut object = json!(key);
             object["error"] = self.out.error_json(&failure);
             self.objects.push(object);
         } else {
@@ -83,12 +81,12 @@ impl OldReport {
 
     /// Prints the results. Fails if any item failed.
     pub fn finish(self) -> anyhow::Result<()> {
-        match self.out.json {
-            true => self.out.print_json(&json!({ self.list: self.objects }))?,
-            false if self.rows.is_empty() && self.failed => {}
-            false => self.out.table(self.headers, &self.rows)?,
+        if self.out.json {
+            self.out.print_json(&json!({ self.list: self.objects }))?;
+        } else if !self.rows.is_empty() || !self.failed {
+            self.out.table(R::COLUMNS, &self.rows)?;
         }
-        if self.out.dry_run && !self.out.json && !self.headers.contains(&"result") {
+        if self.out.dry_run && !self.out.json && !R::COLUMNS.contains(&"result") {
             self.out.info("nothing was changed (--dry-run)");
         }
         if self.failed { Err(SilentExit(FAILED).into()) } else { Ok(()) }
