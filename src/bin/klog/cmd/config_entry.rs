@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
 use klog::toolkit::topic_config::DESCRIBE_TIMEOUT;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::output::Output;
-use crate::output::report::or_dash;
+use crate::output::report::{Row, or_dash};
 use crate::session::Session;
 
 /// Formats a config's value for a table.
@@ -31,11 +31,37 @@ pub fn source_name(source: ConfigSource) -> &'static str {
     }
 }
 
-pub fn config_json(entry: &ConfigEntry) -> Value {
-    json!({
-        "name": entry.name, "value": entry.value, "source": source_name(entry.source), "read_only": entry.read_only,
-        "sensitive": entry.sensitive,
-    })
+/// A config with its value and source.
+#[derive(Serialize)]
+pub struct ConfigRow {
+    name: String,
+    value: Option<String>,
+    source: &'static str,
+    read_only: bool,
+    sensitive: bool,
+    #[serde(skip)]
+    displayed_value: String,
+}
+
+impl ConfigRow {
+    pub fn of(entry: &ConfigEntry) -> Self {
+        ConfigRow {
+            name: entry.name.clone(),
+            value: entry.value.clone(),
+            source: source_name(entry.source),
+            read_only: entry.read_only,
+            sensitive: entry.sensitive,
+            displayed_value: display_value(entry),
+        }
+    }
+}
+
+impl Row for ConfigRow {
+    const HEADERS: &'static [&'static str] = &["setting", "value", "source"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.clone(), self.displayed_value.clone(), self.source.to_owned()]
+    }
 }
 
 /// Returns the names and values of the changes that set a value.
@@ -87,13 +113,8 @@ pub fn note_ineffective_topic_configs<'a>(
 ) {
     let mut set = set.into_iter().peekable();
     if set.peek().is_some() {
-        let described = session.block_on(
-            session
-                .client
-                .admin()
-                .within(DESCRIBE_TIMEOUT)
-                .try_configs_of(ConfigResource::topic(topic), true),
-        );
+        let admin = session.client.admin().within(DESCRIBE_TIMEOUT);
+        let described = session.block_on(admin.try_configs_of(ConfigResource::topic(topic), true));
         note_ineffective_configs(&described.unwrap_or_default(), session.out, set);
     }
 }

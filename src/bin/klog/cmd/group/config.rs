@@ -1,15 +1,16 @@
 //! `klog group config`.
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ErrorCode, Topics};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{self, KeyValue};
-use crate::cmd::config_entry::{assigned_values, config_json, display_value, source_name};
+use crate::cmd::config_entry::{ConfigRow, assigned_values};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
-use crate::output::report::{OldReport, or_dash};
+use crate::output::keys::NameKey;
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
@@ -46,6 +47,21 @@ struct UnsetArgs {
     /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct ChangeRow<'a> {
+    name: &'a str,
+    /// `None` resets the config.
+    value: Option<&'a str>,
+}
+
+impl Row for ChangeRow<'_> {
+    const HEADERS: &'static [&'static str] = &["setting", "value"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.to_owned(), or_dash(self.value)]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -91,19 +107,16 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let keys = args::unique(&args.key);
     let session = Session::open(ctx)?;
     let entries = session.block_on(session.client.admin().group_configs(group))?;
-    let mut report = OldReport::new(out, "configs", &["setting", "value", "source"]);
+    let mut report = Report::new(out, "configs");
     for entry in
         entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
     {
-        report.add(
-            vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()],
-            config_json(entry),
-        );
+        report.add(ConfigRow::of(entry));
     }
     for key in keys.into_iter().filter(|key| entries.iter().all(|entry| entry.name != *key)) {
         let failure = Failure::failed("unknown_setting", format!("unknown group config '{key}'"));
         report.fail(
-            json!({ "name": key }),
+            NameKey { name: key },
             failure.hint(format!(
                 "to list configs, run: klog group config get {}",
                 shell_quote(group)
@@ -138,7 +151,7 @@ fn alter(
     dry_run: bool,
 ) -> anyhow::Result<()> {
     let mut changes = Vec::new();
-    let mut report = OldReport::new(ctx.out, "configs", &["setting", "value"]);
+    let mut report = Report::new(ctx.out, "configs");
     let topic = values
         .iter()
         .find(|(key, _)| *key == DEAD_LETTER_TOPIC)
@@ -148,15 +161,16 @@ fn alter(
             name: key.to_owned(),
             op: value.map_or(AlterOp::Delete, |value| AlterOp::Set(value.to_owned())),
         });
-        report.add(vec![key.to_owned(), or_dash(value)], json!({ "name": key, "value": value }));
+        report.add(ChangeRow { name: key, value });
     }
+
     let session = Session::open(ctx)?;
     session
         .block_on(session.client.admin().alter_group_configs(group, &changes, dry_run))
         .map_err(|error| error::from_config_request(error, None, assigned_values(&changes)))?;
-    if let Some(problem) = topic
-        .filter(|topic| !topic.is_empty())
-        .and_then(|topic| dead_letter_problem(&session, topic))
+    if let Some(topic) = topic
+        && !topic.is_empty()
+        && let Some(problem) = dead_letter_problem(&session, topic)
     {
         ctx.out.warn(format!("the group cannot write dead letters: {problem}"));
     }
@@ -171,8 +185,8 @@ fn dead_letter_problem(session: &Session, topic: &str) -> Option<String> {
     let value = |entries: &[ConfigEntry], name: &str| {
         entries.iter().find(|entry| entry.name == name)?.value.clone()
     };
-    let broker =
-        *session.block_on(admin.live_metadata(Topics::None)).ok()?.brokers.keys().next()?;
+    let cluster = session.block_on(admin.live_metadata(Topics::None)).ok()?;
+    let broker = *cluster.brokers.keys().next()?;
     let broker_configs = session
         .block_on(admin.try_configs_of(ConfigResource::broker(broker), false))
         .unwrap_or_default();
@@ -181,6 +195,7 @@ fn dead_letter_problem(session: &Session, topic: &str) -> Option<String> {
     {
         return Some(format!("the topic's name must start with '{prefix}' ({DEAD_LETTER_PREFIX})"));
     }
+
     let fix = match session.block_on(admin.topic_configs(topic)) {
         Ok(entries) if value(&entries, DEAD_LETTERS_ENABLE)? == "false" => {
             format!("does not accept them; run: klog topic config set {}", shell_quote(topic))

@@ -2,14 +2,15 @@
 
 use klog::client::{ClientError, ErrorCode, concurrently};
 use klog::toolkit::groups::{DEAD, fetch_offsets};
-use serde_json::json;
+use serde::Serialize;
 
 use super::{GroupSelector, unknown};
 use crate::args::ConfirmArgs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::OldReport;
+use crate::output::keys::GroupKey;
+use crate::output::report::{Report, Row};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -26,6 +27,31 @@ struct DeleteArgs {
     confirm: ConfirmArgs,
 }
 
+#[derive(Serialize)]
+struct DeleteRow {
+    group: String,
+    deleted: bool,
+}
+
+impl DeleteRow {
+    fn planned(group: String) -> Self {
+        DeleteRow { group, deleted: false }
+    }
+
+    fn deleted(group: String) -> Self {
+        DeleteRow { group, deleted: true }
+    }
+}
+
+impl Row for DeleteRow {
+    const HEADERS: &'static [&'static str] = &["group", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        let result = if self.deleted { "deleted" } else { "would be deleted" };
+        vec![self.group.clone(), result.to_owned()]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("delete", "Delete empty groups and their committed offsets", run)
         .examples(&[(
@@ -40,53 +66,51 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let selector = GroupSelector::new(&args.group, args.regex)?;
     let session = Session::open(ctx)?;
     let (groups, missing) = selector.find(&session)?;
-    let mut report = OldReport::new(out, "groups", &["group", "result"]);
+
+    let mut report = Report::new(out, "groups");
     if args.confirm.dry_run {
         for (group, info) in session.block_on(session.client.admin().describe_groups(&groups))? {
-            let object = json!({ "group": group });
+            let key = GroupKey { group: &group };
             match info {
-                Ok(info) if info.state == DEAD => report.fail(object, unknown(&group)),
+                Ok(info) if info.state == DEAD => report.fail(key, unknown(&group)),
                 Ok(info) if info.members_count() != Some(0) => report.fail(
-                    object,
+                    key,
                     ClientError::broker(format!("group '{group}'"), ErrorCode::NonEmptyGroup, None),
                 ),
-                Ok(_) => report.add(
-                    vec![group.clone(), "would be deleted".into()],
-                    json!({ "group": group, "deleted": false }),
-                ),
-                Err(error) => report.fail(object, error),
+                Ok(_) => report.add(DeleteRow::planned(group)),
+                Err(error) => report.fail(key, error),
             }
         }
     } else if !groups.is_empty() {
         let yes = args.confirm.yes;
         let admin = session.client.admin();
         let watched = if yes { &[] } else { &groups[..] };
-        let committed_offsets = || {
+        let fetch_committed = || {
             session.block_on(concurrently(
                 watched.iter().map(async |group| fetch_offsets(&admin, group).await.ok()),
             ))
         };
-        let before = committed_offsets();
+        let before = fetch_committed();
         session
             .confirm(&format!("Delete {} and all committed offsets?", groups.join(", ")), yes)?;
-        let mut both = before.into_iter().zip(committed_offsets()).zip(watched);
+        let after = fetch_committed();
+        let mut both = before.into_iter().zip(after).zip(watched);
         if let Some((_, group)) =
             both.find(|((before, now), _)| before.is_some() && now.is_some() && before != now)
         {
             return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
         }
+
         for (group, outcome) in session.block_on(session.client.admin().delete_groups(&groups))? {
             match outcome {
-                Ok(()) => report.add(
-                    vec![group.clone(), "deleted".into()],
-                    json!({ "group": group, "deleted": true }),
-                ),
-                Err(error) => report.fail(json!({ "group": group }), error),
+                Ok(()) => report.add(DeleteRow::deleted(group)),
+                Err(error) => report.fail(GroupKey { group: &group }, error),
             }
         }
     }
+
     for missing in missing {
-        report.fail(json!({ "group": missing.name }), missing.failure);
+        report.fail(GroupKey { group: &missing.name }, missing.failure);
     }
     report.finish()
 }

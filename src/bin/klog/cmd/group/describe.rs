@@ -6,14 +6,15 @@ use std::time::Duration;
 use klog::client::{GroupKind, GroupMember};
 use klog::toolkit::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::toolkit::lag::LagSnapshot;
-use klog::types::TopicPartition;
-use serde_json::{Value, json};
+
+use serde::Serialize;
 
 use super::GroupSelector;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error;
-use crate::output::report::{OldReport, list_of, or_dash};
+use crate::output::keys::{GroupKey, PartitionKey};
+use crate::output::report::{Item, Report, list_of, or_dash};
 use crate::output::{self, Output, is_peer_closed};
 use crate::session::Session;
 
@@ -32,6 +33,130 @@ struct DescribeArgs {
     /// Refresh every two seconds
     #[arg(long)]
     watch: bool,
+}
+
+#[derive(Serialize)]
+struct GroupItem<'a> {
+    group: &'a str,
+    state: &'a str,
+    #[serde(rename = "type")]
+    kind: &'a str,
+    protocol: &'a str,
+    protocol_type: &'a str,
+    coordinator: i32,
+    lag: Option<i64>,
+    uncounted: u64,
+    topics: Vec<TopicLag>,
+    partitions: Vec<PartitionState<'a>>,
+    /// `None` if the members are unknown.
+    members: Option<Vec<Member<'a>>>,
+}
+
+impl<'a> GroupItem<'a> {
+    fn new(group: &'a GroupState, lags: &LagSnapshot) -> Self {
+        let info = &group.info;
+        let lag = group.total_lag(lags);
+        let topics = group.topic_lags(lags).into_iter().map(|(topic, lag)| TopicLag {
+            topic: topic.to_string(),
+            lag: lag.value(),
+            uncounted: lag.uncounted,
+        });
+        GroupItem {
+            group: &info.group,
+            state: &info.state,
+            kind: info.kind.as_str(),
+            protocol: &info.protocol,
+            protocol_type: &info.protocol_type,
+            coordinator: info.coordinator.get(),
+            lag: lag.value(),
+            uncounted: lag.uncounted,
+            topics: topics.collect(),
+            partitions: group.rows(lags).into_iter().map(PartitionState::of).collect(),
+            members: info.members_count().map(|_| info.members.iter().map(Member::of).collect()),
+        }
+    }
+}
+
+impl Item for GroupItem<'_> {
+    const COLUMNS: &'static [&'static str] =
+        &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
+
+    fn rows(&self) -> Vec<Vec<String>> {
+        let cells = |state: &PartitionState<'_>| {
+            vec![
+                self.group.to_owned(),
+                state.tp.topic.clone(),
+                state.tp.partition.to_string(),
+                or_dash(state.committed),
+                or_dash(state.end),
+                or_dash(state.lag),
+                list_of(state.members.iter().map(|member| &member.id)),
+                list_of(state.members.iter().map(|member| &member.client_id)),
+                list_of(state.members.iter().map(|member| &member.host)),
+            ]
+        };
+        self.partitions.iter().map(cells).collect()
+    }
+}
+
+#[derive(Serialize)]
+struct TopicLag {
+    topic: String,
+    lag: Option<i64>,
+    uncounted: u64,
+}
+
+#[derive(Serialize)]
+struct PartitionState<'a> {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    committed: Option<i64>,
+    metadata: Option<&'a str>,
+    end: Option<i64>,
+    lag: Option<i64>,
+    /// The id of the last of `members`.
+    member: Option<&'a str>,
+    #[serde(skip)]
+    members: Vec<&'a GroupMember>,
+}
+
+impl<'a> PartitionState<'a> {
+    fn of(PartitionLag { tp, committed, end, lag, members }: PartitionLag<'a>) -> Self {
+        PartitionState {
+            tp: PartitionKey::of(&tp),
+            committed: committed.map(|commit| commit.offset.get()),
+            metadata: committed.map(|commit| commit.metadata.as_str()),
+            end: end.map(|offset| offset.get()),
+            lag,
+            member: members.last().map(|member| member.id.as_str()),
+            members,
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Member<'a> {
+    id: &'a str,
+    instance_id: Option<&'a str>,
+    client_id: &'a str,
+    host: &'a str,
+    topics: &'a [String],
+    pattern: Option<&'a str>,
+    assigned: Vec<PartitionKey>,
+}
+
+impl<'a> Member<'a> {
+    fn of(member: &'a GroupMember) -> Self {
+        Member {
+            id: &member.id,
+            instance_id: member.instance_id.as_deref(),
+            client_id: &member.client_id,
+            host: &member.host,
+            topics: &member.topics,
+            pattern: member.pattern.as_deref(),
+            assigned: member.assigned.iter().map(PartitionKey::of).collect(),
+        }
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -56,13 +181,15 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         return show(&session, &selector, out);
     }
     loop {
-        let result =
-            if output::clear_screen(out)? { show(&session, &selector, out) } else { Ok(()) };
+        let may_draw = output::clear_screen(out)?;
+        let result = if may_draw { show(&session, &selector, out) } else { Ok(()) };
         // Keep watching after an error, because the group may appear later.
         match result {
             Ok(()) => {}
             Err(error) if error::classify(&error).status == error::USAGE => return Err(error),
-            Err(error) => _ = out.report(&error),
+            Err(error) => {
+                out.report(&error);
+            }
         }
         if is_peer_closed(&io::stdout()) {
             return Ok(());
@@ -73,9 +200,7 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Result<()> {
     let (groups, missing) = selector.find(session)?;
-    const HEADERS: &[&str] =
-        &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
-    let mut report = OldReport::new(out, "groups", HEADERS);
+
     let mut found = Vec::new();
     let mut failed = Vec::new();
     for (name, group) in selector.describe(session, &groups) {
@@ -85,16 +210,19 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
         }
     }
     let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(&found), &out))?;
+
+    let mut report = Report::new(out, "groups");
     for group in &found {
-        add_rows(&mut report, group, &lags, out.json);
+        report.add(GroupItem::new(group, &lags));
     }
     for (name, error) in failed {
-        report.fail(json!({ "group": name }), error);
+        report.fail(GroupKey { group: &name }, error);
     }
     for missing in missing {
-        report.fail(json!({ "group": missing.name }), missing.failure);
+        report.fail(GroupKey { group: &missing.name }, missing.failure);
     }
     let outcome = report.finish();
+
     if !out.json {
         show_members(&found, out)?;
         // Scripts count and sum the rows of piped output.
@@ -103,53 +231,6 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
         }
     }
     outcome
-}
-
-fn add_rows(report: &mut OldReport, group: &GroupState, lags: &LagSnapshot, json: bool) {
-    let mut objects = Vec::new();
-    for PartitionLag { tp, committed: commit, end, lag, members } in group.rows(lags) {
-        let committed = commit.map(|commit| commit.offset);
-        if json {
-            objects.push(json!({
-                "topic": tp.topic.as_str(), "partition": tp.partition.get(), "committed": committed.map(|offset| offset.get()),
-                "end": end.map(|offset| offset.get()), "lag": lag, "member": members.last().map(|member| &member.id),
-                "metadata": commit.map(|commit| &commit.metadata),
-            }));
-            continue;
-        }
-        let row = vec![
-            group.info.group.clone(),
-            tp.topic.to_string(),
-            tp.partition.to_string(),
-            or_dash(committed),
-            or_dash(end),
-            or_dash(lag),
-            list_of(members.iter().map(|member| &member.id)),
-            list_of(members.iter().map(|member| &member.client_id)),
-            list_of(members.iter().map(|member| &member.host)),
-        ];
-        report.add(row, Value::Null);
-    }
-    if json {
-        let member = |member: &GroupMember| {
-            let assigned = |tp: &TopicPartition| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() });
-            json!({
-                "id": member.id, "instance_id": member.instance_id, "client_id": member.client_id, "host": member.host,
-                "topics": member.topics, "pattern": member.pattern, "assigned": member.assigned.iter().map(assigned).collect::<Vec<_>>(),
-            })
-        };
-        let info = &group.info;
-        let lag = group.total_lag(lags);
-        let topics = group.topic_lags(lags).into_iter();
-        let topics = topics.map(|(topic, lag)| json!({ "topic": topic.as_str(), "lag": lag.value(), "uncounted": lag.uncounted }));
-        let object = json!({
-            "group": info.group, "state": info.state, "type": info.kind.as_str(), "protocol": info.protocol,
-            "protocol_type": info.protocol_type, "coordinator": info.coordinator.get(), "lag": lag.value(), "uncounted": lag.uncounted,
-            "topics": topics.collect::<Vec<_>>(), "partitions": objects,
-            "members": info.members_count().map(|_| info.members.iter().map(member).collect::<Vec<_>>()),
-        });
-        report.add(Vec::new(), object);
-    }
 }
 
 fn show_totals(groups: &[GroupState], lags: &LagSnapshot, out: Output) -> io::Result<()> {
@@ -199,6 +280,7 @@ fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {
             ]);
         }
     }
+
     if !rows.is_empty() {
         out.line("")?;
         out.table(

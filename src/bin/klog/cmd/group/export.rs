@@ -2,17 +2,32 @@
 //! Kafka's tool read.
 
 use klog::toolkit::groups::fetch_offsets;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
+use crate::output::keys::PartitionKey;
 use crate::session::Session;
 
 #[derive(clap::Args)]
 struct ExportArgs {
     /// Group ID
     group: String,
+}
+
+#[derive(Serialize)]
+struct Export<'a> {
+    group: &'a str,
+    offsets: Vec<ExportedOffset<'a>>,
+}
+
+#[derive(Serialize)]
+struct ExportedOffset<'a> {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    offset: i64,
+    metadata: &'a str,
 }
 
 pub fn command() -> Subcommand {
@@ -41,16 +56,14 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
             )
             .into());
     }
+
     if out.json {
-        let offsets = committed.iter().map(|(tp, committed)| {
-            json!({
-                "topic": tp.topic.as_str(), "partition": tp.partition.get(), "offset": committed.offset.get(),
-                "metadata": committed.metadata,
-            })
+        let offsets = committed.iter().map(|(tp, committed)| ExportedOffset {
+            tp: PartitionKey::of(tp),
+            offset: committed.offset.get(),
+            metadata: &committed.metadata,
         });
-        return Ok(
-            out.print_json(&json!({ "group": group, "offsets": offsets.collect::<Vec<_>>() }))?
-        );
+        return Ok(out.print_json(&Export { group, offsets: offsets.collect() })?);
     }
     for (tp, committed) in &committed {
         out.line(format!("{},{},{}", tp.topic, tp.partition, committed.offset))?;

@@ -4,13 +4,14 @@
 use klog::client::{ClientError, ErrorCode, GroupInfo, GroupKind, GroupMember};
 use klog::toolkit::groups::GroupState;
 use klog::types::{TopicName, TopicPartition};
-use serde_json::json;
+use serde::Serialize;
 
+use super::GroupPartitionKey;
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, count_of};
+use crate::output::report::{Report, Row, count_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -22,6 +23,43 @@ struct ForgetArgs {
     topic: Vec<String>,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct ForgetRow<'a> {
+    #[serde(flatten)]
+    key: GroupPartitionKey<'a>,
+    #[serde(skip)]
+    result: &'static str,
+}
+
+impl<'a> ForgetRow<'a> {
+    fn planned(key: GroupPartitionKey<'a>) -> Self {
+        ForgetRow { key, result: "would be forgotten" }
+    }
+
+    fn forgotten(key: GroupPartitionKey<'a>) -> Self {
+        ForgetRow { key, result: "forgotten" }
+    }
+}
+
+impl Row for ForgetRow<'_> {
+    const HEADERS: &'static [&'static str] = &["group", "topic", "partition", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.key.group.to_owned(),
+            self.key.tp.topic.clone(),
+            self.key.tp.partition.to_string(),
+            self.result.to_owned(),
+        ]
+    }
+}
+
+#[derive(Serialize)]
+struct GroupTopicKey<'a> {
+    group: &'a str,
+    topic: &'a str,
 }
 
 pub fn command() -> Subcommand {
@@ -37,53 +75,35 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let group = args.group.as_str();
     let topics = args::unique(&args.topic);
+
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
-    let info = session
-        .block_on(admin.describe_groups(&[group.to_owned()]))?
-        .pop()
-        .map(|(_, info)| info)
-        .transpose();
+    let mut described = session.block_on(admin.describe_groups(&[group.to_owned()]))?;
+    let info = described.pop().map(|(_, info)| info).transpose();
     let share = info.iter().flatten().find(|info| info.kind == GroupKind::Share).cloned();
     let is_share = share.is_some();
     let mut tps = match share {
         Some(info) => {
-            Vec::from_iter(session.block_on(GroupState::with_offsets(&admin, info))?.partitions())
+            let state = session.block_on(GroupState::with_offsets(&admin, info))?;
+            Vec::from_iter(state.partitions())
         }
         None => session.block_on(admin.group_offsets(group, None))?.into_keys().collect(),
     };
     tps.retain(|tp| topics.contains(&tp.topic.as_str()));
-    let mut report = OldReport::new(out, "partitions", &["group", "topic", "partition", "result"]);
-    let row = |tp: &TopicPartition, result: &str| {
-        vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()]
-    };
-    let object = |tp: &TopicPartition| json!({ "group": group, "topic": tp.topic.as_str(), "partition": tp.partition.get() });
+
+    let mut report = Report::new(out, "partitions");
+    let key = |tp: &TopicPartition| GroupPartitionKey::new(group, tp);
     for topic in topics.iter().filter(|topic| !tps.iter().any(|tp| tp.topic.as_str() == **topic)) {
-        let object = json!({ "group": group, "topic": topic });
-        // Brokers omit the offsets of topics that the user is not authorized to describe.
-        match TopicName::new(topic)
-            .map(|name| session.block_on(session.client.refresh_topic(&name, false)))
-        {
-            Ok(Err(error)) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
-                report.fail(object, error)
-            }
-            Ok(_) | Err(_) => report.fail(
-                object,
-                Failure::failed(
-                    "nothing_committed",
-                    format!("group '{group}' has no committed offsets for topic '{topic}'"),
-                ),
-            ),
-        }
+        let error = missing_offsets_error(&session, group, topic);
+        report.fail(GroupTopicKey { group, topic }, error);
     }
+
     if args.confirm.dry_run {
         let info = info?;
         for tp in &tps {
             match info.as_ref().and_then(|info| forget_error(info, &tp.topic)) {
-                Some(code) => {
-                    report.fail(object(tp), ClientError::broker(tp.to_string(), code, None))
-                }
-                None => report.add(row(tp, "would be forgotten"), object(tp)),
+                Some(code) => report.fail(key(tp), ClientError::broker(tp.to_string(), code, None)),
+                None => report.add(ForgetRow::planned(key(tp))),
             }
         }
     } else if !tps.is_empty() {
@@ -94,18 +114,34 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
             ),
             args.confirm.yes,
         )?;
-        let outcomes = match is_share {
-            true => session.block_on(admin.delete_share_group_offsets(group, &tps))?,
-            false => session.block_on(admin.delete_group_offsets(group, &tps))?,
+        let outcomes = if is_share {
+            session.block_on(admin.delete_share_group_offsets(group, &tps))?
+        } else {
+            session.block_on(admin.delete_group_offsets(group, &tps))?
         };
         for (tp, outcome) in outcomes {
             match outcome {
-                Ok(()) => report.add(row(&tp, "forgotten"), object(&tp)),
-                Err(error) => report.fail(object(&tp), error),
+                Ok(()) => report.add(ForgetRow::forgotten(key(&tp))),
+                Err(error) => report.fail(key(&tp), error),
             }
         }
     }
     report.finish()
+}
+
+/// Finds out why a group has no offsets for a topic. Brokers omit the offsets of topics that the
+/// user is not authorized to describe.
+fn missing_offsets_error(session: &Session, group: &str, topic: &str) -> anyhow::Error {
+    if let Ok(name) = TopicName::new(topic) {
+        let found = session.block_on(session.client.refresh_topic(&name, false));
+        if let Err(error) = found
+            && error.code() == Some(ErrorCode::TopicAuthorizationFailed)
+        {
+            return error.into();
+        }
+    }
+    let message = format!("group '{group}' has no committed offsets for topic '{topic}'");
+    Failure::failed("nothing_committed", message).into()
 }
 
 /// Predicts the error with which the coordinator would refuse to delete a topic's offsets.

@@ -2,7 +2,7 @@
 
 use klog::client::{GroupKind, GroupMember};
 use klog::toolkit::groups::DEAD;
-use serde_json::json;
+use serde::Serialize;
 
 use super::unknown;
 use crate::args::{self, ConfirmArgs};
@@ -10,7 +10,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
-use crate::output::report::{OldReport, count_of};
+use crate::output::report::{Report, Row, count_of, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -24,6 +24,52 @@ struct KickArgs {
     all: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct MemberKey<'a> {
+    group: &'a str,
+    member: &'a str,
+    /// Absent for a name that matches no member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client_id: Option<&'a str>,
+}
+
+impl<'a> MemberKey<'a> {
+    fn of(group: &'a str, member: &'a GroupMember) -> Self {
+        MemberKey { group, member: &member.id, client_id: Some(&member.client_id) }
+    }
+}
+
+#[derive(Serialize)]
+struct KickRow<'a> {
+    #[serde(flatten)]
+    key: MemberKey<'a>,
+    #[serde(skip)]
+    result: &'static str,
+}
+
+impl<'a> KickRow<'a> {
+    fn planned(key: MemberKey<'a>) -> Self {
+        KickRow { key, result: "would be put out" }
+    }
+
+    fn removed(key: MemberKey<'a>) -> Self {
+        KickRow { key, result: "put out" }
+    }
+}
+
+impl Row for KickRow<'_> {
+    const HEADERS: &'static [&'static str] = &["group", "member", "client", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.key.group.to_owned(),
+            self.key.member.to_owned(),
+            or_dash(self.key.client_id),
+            self.result.to_owned(),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -40,6 +86,7 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
     if names.is_empty() != args.all {
         return Err(Failure::usage("specify either members or --all").into());
     }
+
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let mut members = Vec::new();
@@ -59,28 +106,26 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         members.extend(info.members);
     }
+
     let has_name = |member: &GroupMember, name: &str| {
         member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name)
     };
-    let mut report = OldReport::new(out, "members", &["group", "member", "client", "result"]);
+    let mut report = Report::new(out, "members");
     for name in names.iter().filter(|name| !members.iter().any(|member| has_name(member, name))) {
         let failure =
             Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));
         report.fail(
-            json!({ "group": group, "member": name }),
+            MemberKey { group, member: name, client_id: None },
             failure
                 .hint(format!("to list members, run: klog group describe {}", shell_quote(group))),
         );
     }
     members.retain(|member| names.is_empty() || names.iter().any(|name| has_name(member, name)));
-    let row = |member: &GroupMember, result: &str| {
-        vec![group.to_owned(), member.id.clone(), member.client_id.clone(), result.to_owned()]
-    };
-    let object = |member: &GroupMember| json!({ "group": group, "member": member.id, "client_id": member.client_id });
+
     if args.confirm.dry_run {
-        members
-            .iter()
-            .for_each(|member| report.add(row(member, "would be put out"), object(member)));
+        for member in &members {
+            report.add(KickRow::planned(MemberKey::of(group, member)));
+        }
     } else if !members.is_empty() {
         session.confirm(
             &format!("Remove {} from group '{group}'?", count_of(members.len() as u64, "member")),
@@ -93,8 +138,8 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
         ))?;
         for (member, (_, outcome)) in members.iter().zip(outcomes) {
             match outcome {
-                Ok(()) => report.add(row(member, "put out"), object(member)),
-                Err(error) => report.fail(object(member), error),
+                Ok(()) => report.add(KickRow::removed(MemberKey::of(group, member))),
+                Err(error) => report.fail(MemberKey::of(group, member), error),
             }
         }
     }

@@ -1,13 +1,16 @@
 //! `klog group list`.
 
-use klog::client::GroupKind;
+use klog::client::{GroupInfo, GroupKind};
 use klog::toolkit::groups::fetch_lags;
-use serde_json::json;
+use klog::toolkit::lag::TotalLag;
+use serde::Serialize;
 
 use super::GroupSelector;
+use crate::cmd::topic::Missing;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::keys::GroupKey;
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -24,6 +27,76 @@ struct ListArgs {
     names: bool,
 }
 
+#[derive(Serialize)]
+struct GroupRow {
+    group: String,
+    state: String,
+    #[serde(rename = "type")]
+    kind: String,
+    protocol: Option<String>,
+    protocol_type: String,
+    members: Option<usize>,
+    lag: Option<i64>,
+    uncounted: u64,
+    coordinator: i32,
+    /// The table omits the protocol type of consumers and share groups.
+    #[serde(skip)]
+    shows_protocol_type: bool,
+}
+
+impl GroupRow {
+    fn new(group: String, info: &GroupInfo, lag: TotalLag) -> Self {
+        GroupRow {
+            group,
+            state: info.state.clone(),
+            kind: info.kind.as_str().to_owned(),
+            protocol: Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty()),
+            protocol_type: info.protocol_type.clone(),
+            members: info.members_count(),
+            lag: lag.value(),
+            uncounted: lag.uncounted,
+            coordinator: info.coordinator.get(),
+            shows_protocol_type: !info.is_of_consumers() && info.kind != GroupKind::Share,
+        }
+    }
+}
+
+impl Row for GroupRow {
+    const HEADERS: &'static [&'static str] =
+        &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
+
+    fn cells(&self) -> Vec<String> {
+        let prefix = if self.shows_protocol_type {
+            format!("{}/", self.protocol_type)
+        } else {
+            String::new()
+        };
+        vec![
+            self.group.clone(),
+            self.state.clone(),
+            self.kind.clone(),
+            or_dash(self.protocol.as_ref().map(|protocol| format!("{prefix}{protocol}"))),
+            or_dash(self.members),
+            or_dash(self.lag),
+            self.coordinator.to_string(),
+        ]
+    }
+}
+
+/// A row of `--names`.
+#[derive(Serialize)]
+struct NameRow {
+    group: String,
+}
+
+impl Row for NameRow {
+    const HEADERS: &'static [&'static str] = &["group"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.group.clone()]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("list", "List groups with state, members and lag", run)
         .examples(&[("klog group list --names --no-headers", "Print one name per line")])
@@ -32,66 +105,53 @@ pub fn command() -> Subcommand {
 
 fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let names_only = args.names;
+
     let selector = GroupSelector::new(&args.group, args.regex)?;
     let session = Session::open(ctx)?;
     let (groups, missing) = selector.find(&session)?;
-    // Explicit names must still be described, because they may not exist.
-    if names_only && !selector.is_by_name() {
-        let mut report = OldReport::new(out, "groups", &["group"]);
-        groups
-            .into_iter()
-            .for_each(|group| report.add(vec![group.clone()], json!({ "group": group })));
-        missing
-            .into_iter()
-            .for_each(|missing| report.fail(json!({ "group": missing.name }), missing.failure));
-        return report.finish();
+    if args.names {
+        return list_names(&session, &selector, groups, missing);
     }
+
     let described = selector.describe(&session, &groups);
-    let with_lag =
-        described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
-    let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(with_lag), &out))?;
-    let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
-    let mut report =
-        OldReport::new(out, "groups", if names_only { &headers[..1] } else { headers });
+    let found = described.iter().filter_map(|(_, group)| group.as_ref().ok());
+    let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(found), &out))?;
+
+    let mut report = Report::new(out, "groups");
     for (name, group) in described {
-        let group = match group {
-            Ok(group) => group,
-            Err(error) => {
-                report.fail(json!({ "group": name }), error);
-                continue;
-            }
-        };
-        if names_only {
-            report.add(vec![name.clone()], json!({ "group": name }));
-            continue;
+        match group {
+            Ok(group) => report.add(GroupRow::new(name, &group.info, group.total_lag(&lags))),
+            Err(error) => report.fail(GroupKey { group: &name }, error),
         }
-        let info = &group.info;
-        let lag = group.total_lag(&lags);
-        let kind = info.kind.as_str();
-        let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
-        let protocol_prefix = if info.is_of_consumers() || info.kind == GroupKind::Share {
-            String::new()
-        } else {
-            format!("{}/", info.protocol_type)
-        };
-        let row = vec![
-            name.clone(),
-            info.state.clone(),
-            kind.to_owned(),
-            or_dash(protocol.as_ref().map(|protocol| format!("{protocol_prefix}{protocol}"))),
-            or_dash(info.members_count()),
-            or_dash(lag.value()),
-            info.coordinator.to_string(),
-        ];
-        let object = json!({
-            "group": name, "state": info.state, "type": kind, "protocol": protocol, "members": info.members_count(), "lag": lag.value(),
-            "uncounted": lag.uncounted, "coordinator": info.coordinator.get(), "protocol_type": info.protocol_type,
-        });
-        report.add(row, object);
     }
     for missing in missing {
-        report.fail(json!({ "group": missing.name }), missing.failure);
+        report.fail(GroupKey { group: &missing.name }, missing.failure);
+    }
+    report.finish()
+}
+
+fn list_names(
+    session: &Session,
+    selector: &GroupSelector,
+    groups: Vec<String>,
+    missing: Vec<Missing>,
+) -> anyhow::Result<()> {
+    let mut report = Report::new(session.out, "groups");
+    // Explicit names must still be described, because they may not exist.
+    if selector.is_by_name() {
+        for (name, group) in selector.describe(session, &groups) {
+            match group {
+                Ok(_) => report.add(NameRow { group: name }),
+                Err(error) => report.fail(GroupKey { group: &name }, error),
+            }
+        }
+    } else {
+        for group in groups {
+            report.add(NameRow { group });
+        }
+    }
+    for missing in missing {
+        report.fail(GroupKey { group: &missing.name }, missing.failure);
     }
     report.finish()
 }

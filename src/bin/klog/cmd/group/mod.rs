@@ -12,12 +12,15 @@ mod wait;
 
 use klog::client::ErrorCode;
 use klog::toolkit::groups::{self, GroupState};
+use klog::types::TopicPartition;
 use regex::Regex;
+use serde::Serialize;
 
 use crate::args;
 use crate::cmd::topic::Missing;
 use crate::command::{Scope, Subcommand};
 use crate::error::Failure;
+use crate::output::keys::PartitionKey;
 use crate::session::Session;
 
 /// The error code for a group that does not exist.
@@ -46,6 +49,20 @@ pub fn command() -> Subcommand {
 pub fn unknown(group: &str) -> Failure {
     Failure::failed(UNKNOWN, format!("group '{group}' does not exist"))
         .hint("list groups with 'klog group list'")
+}
+
+/// Identifies a committed offset in JSON.
+#[derive(Serialize)]
+struct GroupPartitionKey<'a> {
+    group: &'a str,
+    #[serde(flatten)]
+    tp: PartitionKey,
+}
+
+impl<'a> GroupPartitionKey<'a> {
+    fn new(group: &'a str, tp: &TopicPartition) -> Self {
+        GroupPartitionKey { group, tp: PartitionKey::of(tp) }
+    }
 }
 
 /// The groups that a command line selects.

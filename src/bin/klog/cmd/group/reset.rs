@@ -5,16 +5,15 @@ use klog::toolkit::format::offsets_csv;
 use klog::toolkit::format::time::now_ms;
 use klog::toolkit::reset::{ResetPlan, ResetTarget, TopicSelection};
 use klog::types::{Offset, TopicPartition};
-use serde_json::json;
+use serde::Serialize;
 
+use super::GroupPartitionKey;
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, count_of, or_dash};
+use crate::output::report::{Report, Row, count_of, or_dash};
 use crate::session::Session;
-
-const HEADERS: &[&str] = &["group", "topic", "partition", "from", "to"];
 
 #[derive(clap::Args)]
 struct ResetArgs {
@@ -30,6 +29,31 @@ struct ResetArgs {
     topic: Vec<TopicSelection>,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct ResetRow<'a> {
+    #[serde(flatten)]
+    key: GroupPartitionKey<'a>,
+    from: Option<i64>,
+    to: i64,
+    /// False in a dry run.
+    done: bool,
+    new_group: bool,
+}
+
+impl Row for ResetRow<'_> {
+    const HEADERS: &'static [&'static str] = &["group", "topic", "partition", "from", "to"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.key.group.to_owned(),
+            self.key.tp.topic.clone(),
+            self.key.tp.partition.to_string(),
+            or_dash(self.from),
+            self.to.to_string(),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -78,31 +102,25 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
              shows the existing ones"
         ));
     }
-    let row = |tp: &TopicPartition, to: Offset| {
-        vec![
-            group.to_owned(),
-            tp.topic.to_string(),
-            tp.partition.to_string(),
-            or_dash(plan.previous(tp)),
-            to.to_string(),
-        ]
+
+    let row = |tp: &TopicPartition, to: Offset| ResetRow {
+        key: GroupPartitionKey::new(group, tp),
+        from: plan.previous(tp).map(|offset| offset.get()),
+        to: to.get(),
+        done: !out.dry_run,
+        new_group: plan.creates_group(),
     };
-    let object = |tp: &TopicPartition, to: Offset| {
-        json!({
-            "group": group, "topic": tp.topic.as_str(), "partition": tp.partition.get(),
-            "from": plan.previous(tp).map(|offset| offset.get()), "to": to.get(), "done": !out.dry_run,
-            "new_group": plan.creates_group(),
-        })
-    };
-    let mut report = OldReport::new(out, "partitions", HEADERS);
+    let mut report = Report::new(out, "partitions");
     if out.dry_run {
-        plan.offsets.iter().for_each(|(tp, to)| report.add(row(tp, *to), object(tp, *to)));
+        for (tp, to) in &plan.offsets {
+            report.add(row(tp, *to));
+        }
         return report.finish();
     }
+
     let yes = args.confirm.yes;
     if !yes && !out.json {
-        let rows: Vec<Vec<String>> = plan.offsets.iter().map(|(tp, to)| row(tp, *to)).collect();
-        out.table(HEADERS, &rows)?;
+        out.print_rows(plan.offsets.iter().map(|(tp, to)| row(tp, *to)))?;
     }
     let question = format!(
         "Reset the offsets of group '{group}' for {}?",
@@ -113,14 +131,15 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
         yes,
         &plan.offsets.keys().map(|tp| tp.topic.as_str()).collect(),
     )?;
+
     let admin = session.client.admin();
     if !yes && !session.block_on(plan.is_current(&admin))? {
         return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
     }
     for (tp, result) in session.block_on(plan.apply(&admin, &out))? {
-        match result.map(|()| plan.offsets[&tp]) {
-            Ok(to) => report.add(row(&tp, to), object(&tp, to)),
-            Err(error) => report.fail(json!({ "group": group, "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error),
+        match result {
+            Ok(()) => report.add(row(&tp, plan.offsets[&tp])),
+            Err(error) => report.fail(GroupPartitionKey::new(group, &tp), error),
         }
     }
     report.finish()

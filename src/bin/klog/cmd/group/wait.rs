@@ -3,7 +3,7 @@
 use klog::client::ClientError;
 use klog::toolkit::wait::GroupWait;
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args;
 use crate::cmd::topic::wait::{TimeoutArgs, open_session};
@@ -26,6 +26,13 @@ struct WaitArgs {
     members: Option<usize>,
     #[command(flatten)]
     timeout: TimeoutArgs,
+}
+
+#[derive(Serialize)]
+struct WaitResult<'a> {
+    group: &'a str,
+    members: usize,
+    partitions: usize,
 }
 
 pub fn command() -> Subcommand {
@@ -59,9 +66,11 @@ fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     let missing = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
     args.timeout.check(&format!("group '{}'", args.group), missing)?;
     if ctx.out.json {
-        ctx.out.print_json(
-            &json!({ "group": args.group, "members": wait.members, "partitions": wait.partitions }),
-        )?;
+        ctx.out.print_json(&WaitResult {
+            group: &args.group,
+            members: wait.members,
+            partitions: wait.partitions,
+        })?;
     }
     ctx.out.info(match wait.partitions {
         0 => format!("group '{}' has {}", args.group, count_of(wait.members as u64, "member")),

@@ -15,7 +15,7 @@ use klog::toolkit::reassignment::{self, ReplicaChange};
 use klog::toolkit::redrive::LEDGER_PREFIX;
 use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
 use klog::types::{BrokerId, TopicName, TopicNameError};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{delete, replicas};
 use crate::args::ConfirmArgs;
@@ -24,7 +24,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::{OldReport, count_of, list_of, or_dash};
+use crate::output::report::{Report, Row, count_of, list_of, or_dash};
 use crate::session::Session;
 
 /// A schema registry creates this topic itself, so files rarely declare it. Without it, records
@@ -87,6 +87,35 @@ struct ApplyArgs {
     confirm: ConfirmArgs,
 }
 
+#[derive(Serialize)]
+struct StepKey {
+    topic: String,
+    what: String,
+    from: Option<String>,
+    to: Option<String>,
+}
+
+#[derive(Serialize)]
+struct StepRow {
+    #[serde(flatten)]
+    step: StepKey,
+    result: &'static str,
+}
+
+impl Row for StepRow {
+    const HEADERS: &'static [&'static str] = &["topic", "what", "from", "to", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.step.topic.clone(),
+            self.step.what.clone(),
+            or_dash(self.step.from.as_ref()),
+            or_dash(self.step.to.as_ref()),
+            self.result.to_owned(),
+        ]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("apply", "Create or update topics to match a YAML file", run)
         .details(
@@ -115,18 +144,22 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         let failure = Failure::usage("no topics are declared, so --prune would delete every topic");
         return Err(failure.hint("to delete every topic, run: klog topic delete -r '.*'").into());
     }
+
     let session = Session::open_current(ctx)?;
     let declares_replicas = declared.values().any(|topic| topic.replicas.is_some());
-    let cluster = match declares_replicas {
-        true => Arc::new(session.block_on(session.client.admin().after_reassignments())?.0),
-        false => session.block_on(session.client.metadata(Topics::All))?,
+    let cluster = if declares_replicas {
+        let (cluster, _) = session.block_on(session.client.admin().after_reassignments())?;
+        Arc::new(cluster)
+    } else {
+        session.block_on(session.client.metadata(Topics::All))?
     };
     let configs = session.block_on(configs(&session.client, &cluster, &declared))?;
-    let cordoned = match declares_replicas {
-        true => session
-            .block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied())),
-        false => BTreeSet::new(),
+    let cordoned = if declares_replicas {
+        session.block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied()))
+    } else {
+        BTreeSet::new()
     };
+
     let steps = plan(&declared, &cluster, &cordoned, &configs, prune);
     if steps.is_empty() {
         out.info(format!(
@@ -134,8 +167,14 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             if path == "-" { "stdin" } else { path }
         ));
     }
-    let mut report = OldReport::new(out, "steps", &["topic", "what", "from", "to", "result"]);
     confirm(&session, &steps, args.confirm.yes)?;
+    perform_all(&session, steps, dry_run)
+}
+
+/// Performs the steps in order, and prints their results.
+fn perform_all(session: &Session, steps: Vec<Step>, dry_run: bool) -> anyhow::Result<()> {
+    let out = session.out;
+    let mut report = Report::new(out, "steps");
     let mut has_failed = false;
     let mut done = Vec::new();
     for group in by_request(steps) {
@@ -144,7 +183,7 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             && has_failed
         {
             report.fail(
-                step.object(),
+                step.key(),
                 Failure::failed(
                     "not_deleted",
                     format!("topic '{topic}' was not deleted because an earlier step failed"),
@@ -152,7 +191,8 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             );
             continue;
         }
-        let outcome = perform(&session, &group, dry_run, &mut report);
+
+        let outcome = perform(session, &group, dry_run, &mut report);
         has_failed |= group.iter().any(|step| match step {
             Step::Delete { .. } => false,
             step => outcome.is_err() || matches!(step, Step::Impossible { .. }),
@@ -161,17 +201,20 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             match (&outcome, step) {
                 (_, Step::Impossible { topic, reason }) => {
                     report.fail(
-                        step.object(),
+                        step.key(),
                         Failure::failed("impossible", format!("topic '{topic}': {reason}")),
                     );
                 }
-                (Ok(result), _) => step.add(&mut report, result),
-                (Err(error), _) => report.fail(step.object(), crate::error::classify(error)),
+                (Ok(result), _) => report.add(step.row(result)),
+                (Err(error), _) => report.fail(step.key(), crate::error::classify(error)),
             }
         }
-        done.extend(group.into_iter().filter(|_| outcome.is_ok()));
+        if outcome.is_ok() {
+            done.extend(group);
+        }
     }
-    note_ineffective(&session, &done, out);
+
+    note_ineffective(session, &done, out);
     report.finish()
 }
 
@@ -290,16 +333,11 @@ fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let from = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let to = wanted.partitions.filter(|to| *to != from)?;
     let topic = topic.name.clone();
-    Some(match from < to {
-        true => Step::Grow { topic, from, to },
-        false => Step::Impossible {
-            topic,
-            reason: format!(
-                "cannot shrink from {} to {to}",
-                count_of(u64::from(from.unsigned_abs()), "partition")
-            ),
-        },
-    })
+    if from < to {
+        return Some(Step::Grow { topic, from, to });
+    }
+    let current = count_of(u64::from(from.unsigned_abs()), "partition");
+    Some(Step::Impossible { topic, reason: format!("cannot shrink from {current} to {to}") })
 }
 
 fn replicas_step(
@@ -345,10 +383,14 @@ fn config_steps(
             });
         }
     }
+    if !prune {
+        return steps;
+    }
+
     let own = entries.iter().filter(|entry| {
         entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name)
     });
-    for entry in own.filter(|_| prune) {
+    for entry in own {
         let retains_less = may_retain_less(policy_of(entries), entry, &AlterOp::Delete);
         steps.push(Step::Unset {
             topic: topic.clone(),
@@ -404,9 +446,9 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
     }
 
     if !yes && !out.json && !out.dry_run {
-        let rows: Vec<Vec<String>> = steps.iter().map(|step| step.row("planned")).collect();
-        out.table(&["topic", "what", "from", "to", "result"], &rows)?;
+        out.print_rows(steps.iter().map(|step| step.row("planned")))?;
     }
+
     let deleted: Vec<&str> = steps
         .iter()
         .filter_map(
@@ -414,20 +456,22 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
         )
         .collect();
     let unset_count = removals - deleted.len();
-    let questions = [
-        (!deleted.is_empty()).then(|| format!("Delete {} and all records?", deleted.join(", "))),
-        (!less_retention.is_empty()).then(|| {
-            format!(
-                "Reduce retention of {}, which may delete existing records?",
-                list_of(less_retention)
-            )
-        }),
-        (!fewer_replicas.is_empty())
-            .then(|| format!("Reduce the replication factor of {}?", list_of(fewer_replicas))),
-        (unset_count > 0)
-            .then(|| format!("Remove {}?", count_of(unset_count as u64, "config override"))),
-    ];
-    let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
+    let mut questions = Vec::new();
+    if !deleted.is_empty() {
+        questions.push(format!("Delete {} and all records?", deleted.join(", ")));
+    }
+    if !less_retention.is_empty() {
+        let topics = list_of(less_retention);
+        questions.push(format!("Reduce retention of {topics}, which may delete existing records?"));
+    }
+    if !fewer_replicas.is_empty() {
+        questions.push(format!("Reduce the replication factor of {}?", list_of(fewer_replicas)));
+    }
+    if unset_count > 0 {
+        questions.push(format!("Remove {}?", count_of(unset_count as u64, "config override")));
+    }
+    let question = questions.join(" ");
+
     if out.dry_run {
         // Show the question now, because a later run with -y would never show it.
         out.info(format!("a real run would prompt: {question}"));
@@ -441,7 +485,7 @@ fn perform(
     session: &Session,
     steps: &[Step],
     dry_run: bool,
-    report: &mut OldReport,
+    report: &mut Report<StepRow>,
 ) -> anyhow::Result<&'static str> {
     let admin = session.client.admin();
     let Some(first) = steps.first() else { return Ok("done") };
@@ -452,6 +496,7 @@ fn perform(
             steps.iter().flat_map(Step::configs),
         )
     };
+
     match first {
         Step::Impossible { .. } => {}
         Step::Create(topic) => {
@@ -485,7 +530,8 @@ fn perform(
                     .into_iter()
                     .filter(|change| change.from != change.to)
                     .collect();
-            if replicas::start(session, &changes, report)?.len() < changes.len() {
+            let started = replicas::start(session, &changes, report)?;
+            if started.len() < changes.len() {
                 return Err(Failure::failed(
                     "not_moved",
                     format!("topic '{topic}': some partition reassignments did not start"),
@@ -508,9 +554,11 @@ fn perform(
             for (_, outcome) in
                 session.block_on(admin.delete_topics(std::slice::from_ref(topic)))?
             {
-                outcome.or_else(|error| {
-                    if delete::is_already_deleted(&error) { Ok(()) } else { Err(error) }
-                })?;
+                if let Err(error) = outcome
+                    && !delete::is_already_deleted(&error)
+                {
+                    return Err(error.into());
+                }
             }
         }
         Step::Replicas { .. } | Step::Delete { .. } => {}
@@ -595,20 +643,12 @@ impl Step {
         }
     }
 
-    fn row(&self, result: &str) -> Vec<String> {
+    fn key(&self) -> StepKey {
         let (what, from, to) = self.columns();
-
-        vec![self.topic().to_owned(), what, or_dash(from), or_dash(to), result.to_owned()]
+        StepKey { topic: self.topic().to_owned(), what, from, to }
     }
 
-    fn object(&self) -> Value {
-        let (what, from, to) = self.columns();
-        json!({ "topic": self.topic(), "what": what, "from": from, "to": to })
-    }
-
-    fn add(&self, report: &mut OldReport, result: &str) {
-        let mut object = self.object();
-        object["result"] = json!(result);
-        report.add(self.row(result), object);
+    fn row(&self, result: &'static str) -> StepRow {
+        StepRow { step: self.key(), result }
     }
 }

@@ -7,18 +7,19 @@ use klog::config::Scope as ConfigScope;
 use klog::toolkit::topic_config::{
     affects_retention, may_retain_less, policy_of, retains_less, value_after, values_equal,
 };
-use serde_json::json;
+use serde::Serialize;
 
 use super::DETAILS_TIMEOUT;
 use crate::args::{self, KeyValue, items};
 use crate::cmd::config_entry::{
-    assigned_values, config_json, display_value, note_ineffective_configs, source_name,
+    ConfigRow, assigned_values, display_value, note_ineffective_configs,
 };
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::OldReport;
+use crate::output::keys::NameKey;
+use crate::output::report::{Report, Row};
 use crate::session::Session;
 
 /// The interval for polling until a change is visible.
@@ -54,6 +55,25 @@ struct UnsetArgs {
     /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
+}
+
+/// A config with the value that a dry run would give it.
+#[derive(Serialize)]
+struct PlannedRow {
+    #[serde(flatten)]
+    current: ConfigRow,
+    /// `None` if the topic would inherit the brokers' value.
+    to: Option<String>,
+}
+
+impl Row for PlannedRow {
+    const HEADERS: &'static [&'static str] = &["setting", "value", "source", "would be"];
+
+    fn cells(&self) -> Vec<String> {
+        let mut cells = self.current.cells();
+        cells.push(self.to.as_deref().unwrap_or("(the brokers')").to_owned());
+        cells
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -118,27 +138,20 @@ fn subtract_command() -> Subcommand {
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
-    show(
-        &session.topic_configs(&args.topic)?,
-        ctx.out,
-        &args.topic,
-        &Vec::from_iter(args.key.iter().map(String::as_str)),
-    )
+    let entries = session.topic_configs(&args.topic)?;
+    show(&entries, ctx.out, &args.topic, &Vec::from_iter(args.key.iter().map(String::as_str)))
 }
 
 /// Prints the configs in `keys`, or all if it is empty.
 fn show(entries: &[ConfigEntry], out: Output, topic: &str, keys: &[&str]) -> anyhow::Result<()> {
-    let mut report = OldReport::new(out, "configs", &["setting", "value", "source"]);
+    let mut report = Report::new(out, "configs");
     for entry in
         entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
     {
-        report.add(
-            vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()],
-            config_json(entry),
-        );
+        report.add(ConfigRow::of(entry));
     }
     for key in keys.iter().filter(|key| !entries.iter().any(|entry| entry.name == **key)) {
-        report.fail(json!({ "name": key }), unknown_config(topic, key));
+        report.fail(NameKey { name: key }, unknown_config(topic, key));
     }
     report.finish()
 }
@@ -169,6 +182,7 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
     } else {
         None
     };
+
     session
         .block_on(session.client.admin().alter_configs(
             &ConfigResource::topic(topic),
@@ -188,6 +202,7 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
     if dry_run {
         return show_plan(&described?, out, topic, changes);
     }
+
     let mut entries = match session.topic_configs(topic) {
         Err(error) if error.is_unsupported() => {
             out.info(format!("the config was changed, but cannot be shown: {error}"));
@@ -208,14 +223,31 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
              value or has not applied it yet",
         );
     }
-    for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
+
+    note_reduced_retention(before.unwrap_or_default(), &entries, topic, out);
+    show(
+        &entries,
+        out,
+        topic,
+        &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>(),
+    )
+}
+
+/// Prints a note for each config that retains fewer records than `before`.
+fn note_reduced_retention(
+    before: Vec<ConfigEntry>,
+    entries: &[ConfigEntry],
+    topic: &str,
+    out: Output,
+) {
+    for ConfigEntry { name, value, .. } in before {
         let was = value.unwrap_or_default();
         let now = entries
             .iter()
             .find(|entry| entry.name == name)
             .and_then(|entry| entry.value.as_deref());
-        if !is_inactive(&entries, &name)
-            && now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was))
+        if !is_inactive(entries, &name)
+            && now.is_some_and(|now| retains_less(policy_of(entries), &name, now, &was))
         {
             out.info(format!(
                 "this change may soon delete existing records of topic '{topic}' ({name} was \
@@ -223,12 +255,6 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
             ));
         }
     }
-    show(
-        &entries,
-        out,
-        topic,
-        &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>(),
-    )
 }
 
 /// Returns whether `name` is a retention limit on a compact-only topic, which ignores it.
@@ -243,14 +269,14 @@ fn show_plan(
     topic: &str,
     changes: &[AlterConfig],
 ) -> anyhow::Result<()> {
-    let mut report = OldReport::new(out, "configs", &["setting", "value", "source", "would be"]);
+    let mut report = Report::new(out, "configs");
     for change in changes {
         let Some(entry) = entries.iter().find(|entry| entry.name == change.name) else {
-            report.fail(json!({ "name": change.name }), unknown_config(topic, &change.name));
+            report.fail(NameKey { name: &change.name }, unknown_config(topic, &change.name));
             continue;
         };
         let to = value_after(entry, &change.op);
-        let mut object = config_json(entry);
+
         if !is_inactive(entries, &entry.name)
             && may_retain_less(policy_of(entries), entry, &change.op)
         {
@@ -260,17 +286,7 @@ fn show_plan(
                 display_value(entry)
             ));
         }
-        object["to"] = json!(to);
-        let to = to.unwrap_or_else(|| "(the brokers')".to_owned());
-        report.add(
-            vec![
-                entry.name.clone(),
-                display_value(entry),
-                source_name(entry.source).to_owned(),
-                to,
-            ],
-            object,
-        );
+        report.add(PlannedRow { current: ConfigRow::of(entry), to });
     }
     report.finish()
 }

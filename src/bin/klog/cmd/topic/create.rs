@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{ErrorCode, NewTopic, concurrently};
+use klog::client::{CreatedTopic, ErrorCode, NewTopic, concurrently};
 use klog::config::Scope as ConfigScope;
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{self, Assignment, KeyValue};
 use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
-use crate::output::report::{OldReport, or_dash};
+use crate::output::keys::NameKey;
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -44,6 +45,54 @@ struct CreateArgs {
     /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct CreateRow {
+    name: String,
+    /// Absent for a topic that already existed.
+    #[serde(flatten)]
+    layout: Option<Layout>,
+    created: bool,
+    #[serde(skip)]
+    result: &'static str,
+}
+
+impl CreateRow {
+    fn created(name: String, topic: &CreatedTopic, dry_run: bool) -> Self {
+        let layout = Layout {
+            id: topic.id.map(|id| id.to_string()),
+            partitions: topic.partitions,
+            replicas: topic.replicas,
+        };
+        let result = if dry_run { "could be created" } else { "created" };
+        CreateRow { name, layout: Some(layout), created: !dry_run, result }
+    }
+
+    fn existing(name: String) -> Self {
+        CreateRow { name, layout: None, created: false, result: "exists" }
+    }
+}
+
+impl Row for CreateRow {
+    const HEADERS: &'static [&'static str] = &["topic", "partitions", "replicas", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        let layout = self.layout.as_ref();
+        vec![
+            self.name.clone(),
+            or_dash(layout.and_then(|layout| layout.partitions)),
+            or_dash(layout.and_then(|layout| layout.replicas)),
+            self.result.to_owned(),
+        ]
+    }
+}
+
+#[derive(Serialize)]
+struct Layout {
+    id: Option<String>,
+    partitions: Option<i32>,
+    replicas: Option<i16>,
 }
 
 pub fn command() -> Subcommand {
@@ -84,8 +133,9 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
     let config_pairs = || configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
 
     let session = Session::open(ctx)?;
-    let mut report = OldReport::new(out, "topics", &["topic", "partitions", "replicas", "result"]);
+    let mut report = Report::new(out, "topics");
     let outcomes = session.block_on(session.client.admin().create_topics(&topics, dry_run))?;
+
     // Wait until all brokers know the topics, so that the next command finds them. A slow broker
     // causes only a warning.
     let created = outcomes
@@ -100,28 +150,15 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry_run) {
         note_ineffective_topic_configs(&session, name, config_pairs());
     }
+
     for (name, outcome) in outcomes {
         match outcome {
-            Ok(topic) => {
-                let result = if dry_run { "could be created" } else { "created" };
-                let row = vec![
-                    name.clone(),
-                    or_dash(topic.partitions),
-                    or_dash(topic.replicas),
-                    result.to_owned(),
-                ];
-                let id = topic.id.map(|id| id.to_string());
-                let object = json!({ "name": name, "id": id, "partitions": topic.partitions, "replicas": topic.replicas, "created": !dry_run });
-                report.add(row, object);
-            }
+            Ok(topic) => report.add(CreateRow::created(name, &topic, dry_run)),
             Err(error) if if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                report.add(
-                    vec![name.clone(), "-".into(), "-".into(), "exists".into()],
-                    json!({ "name": name, "created": false }),
-                );
+                report.add(CreateRow::existing(name));
             }
             Err(error) => report.fail(
-                json!({ "name": name }),
+                NameKey { name: &name },
                 error::from_config_request(error, Some(ConfigScope::Topic), config_pairs()),
             ),
         }

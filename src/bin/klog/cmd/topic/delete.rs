@@ -2,13 +2,14 @@
 
 use klog::client::{ClientError, ErrorCode};
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 
 use super::TopicSelector;
 use crate::args::ConfirmArgs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::output::report::OldReport;
+use crate::output::keys::NameKey;
+use crate::output::report::{Report, Row};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -28,6 +29,36 @@ struct DeleteArgs {
     confirm: ConfirmArgs,
 }
 
+#[derive(Serialize)]
+struct DeleteRow {
+    name: String,
+    deleted: bool,
+    #[serde(skip)]
+    result: &'static str,
+}
+
+impl DeleteRow {
+    fn planned(name: &str) -> Self {
+        DeleteRow { name: name.to_owned(), deleted: false, result: "would be deleted" }
+    }
+
+    fn deleted(name: &str) -> Self {
+        DeleteRow { name: name.to_owned(), deleted: true, result: "deleted" }
+    }
+
+    fn missing(name: &str) -> Self {
+        DeleteRow { name: name.to_owned(), deleted: false, result: "not there" }
+    }
+}
+
+impl Row for DeleteRow {
+    const HEADERS: &'static [&'static str] = &["topic", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.clone(), self.result.to_owned()]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("delete", "Delete topics and all their records", run)
         .examples(&[(
@@ -43,7 +74,8 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open_current(ctx)?;
     let (found, missing) = selector.find(&session, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
-    let mut report = OldReport::new(out, "topics", &["topic", "result"]);
+
+    let mut report = Report::new(out, "topics");
     let if_exists = args.if_exists;
     let is_internal = names.iter().any(TopicName::is_internal);
     if args.confirm.dry_run {
@@ -54,10 +86,7 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
             );
         }
         for name in &names {
-            report.add(
-                vec![name.to_string(), "would be deleted".into()],
-                json!({ "name": name.as_str(), "deleted": false }),
-            );
+            report.add(DeleteRow::planned(name.as_str()));
         }
     } else if !names.is_empty() {
         let list = names.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ");
@@ -74,26 +103,24 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         )?;
         for (name, outcome) in session.block_on(session.client.admin().delete_topics(&names))? {
             match outcome {
-                Ok(()) => report.add(
-                    vec![name.to_string(), "deleted".into()],
-                    json!({ "name": name.as_str(), "deleted": true }),
-                ),
+                Ok(()) => report.add(DeleteRow::deleted(name.as_str())),
                 Err(error) if if_exists && is_already_deleted(&error) => {
-                    add_missing(&mut report, name.as_str())
+                    report.add(DeleteRow::missing(name.as_str()));
                 }
-                Err(error) => report.fail(json!({ "name": name.as_str() }), error),
+                Err(error) => report.fail(NameKey { name: name.as_str() }, error),
             }
         }
     }
+
     for missing in missing {
-        match missing.failure.code == "unknown_topic" {
-            true if if_exists => add_missing(&mut report, &missing.name),
+        let key = NameKey { name: &missing.name };
+        if missing.failure.code != "unknown_topic" {
+            report.fail(key, missing.failure);
+        } else if if_exists {
+            report.add(DeleteRow::missing(&missing.name));
+        } else {
             // Replace the usual hint, which suggests creating the topic.
-            true => report.fail(
-                json!({ "name": missing.name }),
-                missing.failure.hint("list topics with 'klog topic list'"),
-            ),
-            false => report.fail(json!({ "name": missing.name }), missing.failure),
+            report.fail(key, missing.failure.hint("list topics with 'klog topic list'"));
         }
     }
     report.finish()
@@ -103,9 +130,4 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 /// found it.
 pub(super) fn is_already_deleted(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::UnknownTopicOrPartition)
-}
-
-fn add_missing(report: &mut OldReport, name: &str) {
-    report
-        .add(vec![name.to_owned(), "not there".into()], json!({ "name": name, "deleted": false }));
 }

@@ -7,17 +7,18 @@ use klog::client::{
     PartitionInfo, TopicInfo,
 };
 use klog::toolkit::groups::{self, TopicReader};
-use klog::types::{CollectMap as _, TopicPartition};
-use serde_json::{Value, json};
+use klog::types::{BrokerId, CollectMap as _, TopicPartition};
+use serde::Serialize;
 
 use super::reassignments::Reassignments;
 use super::{DETAILS_TIMEOUT, TopicSelector};
-use crate::cmd::config_entry::{config_json, display_value, source_name};
+use crate::cmd::config_entry::{ConfigRow, display_value, source_name};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error;
 use crate::output::Output;
-use crate::output::report::{OldReport, list_of, or_dash};
+use crate::output::keys::NameKey;
+use crate::output::report::{Item, Report, Row, list_of, or_dash};
 use crate::session::Session;
 
 type Offsets = BTreeMap<TopicPartition, Option<i64>>;
@@ -53,6 +54,107 @@ enum Health {
     UnderMinIsr,
 }
 
+#[derive(Serialize)]
+struct TopicItem<'a> {
+    name: &'a str,
+    id: Option<String>,
+    internal: bool,
+    partitions: Option<Vec<PartitionState>>,
+    /// `None` if they cannot be described.
+    configs: Option<Vec<ConfigRow>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    groups: Option<Vec<ReaderRow<'a>>>,
+}
+
+impl Item for TopicItem<'_> {
+    const COLUMNS: &'static [&'static str] = &[
+        "topic",
+        "partition",
+        "leader",
+        "epoch",
+        "replicas",
+        "isr",
+        "offline",
+        "start",
+        "end",
+        "stable",
+    ];
+
+    fn rows(&self) -> Vec<Vec<String>> {
+        let cells = |state: &PartitionState| {
+            vec![
+                self.name.to_owned(),
+                state.partition.to_string(),
+                or_dash(state.leader),
+                or_dash(state.leader_epoch),
+                list_of(&state.replicas),
+                list_of(&state.isr),
+                list_of(&state.offline),
+                or_dash(state.start),
+                or_dash(state.end),
+                or_dash(state.stable),
+            ]
+        };
+        self.partitions.iter().flatten().map(cells).collect()
+    }
+}
+
+#[derive(Serialize)]
+struct PartitionState {
+    partition: i32,
+    leader: Option<i32>,
+    leader_epoch: Option<i32>,
+    replicas: Vec<i32>,
+    isr: Vec<i32>,
+    offline: Vec<i32>,
+    start: Option<i64>,
+    end: Option<i64>,
+    stable: Option<i64>,
+}
+
+/// A group that reads a topic.
+#[derive(Serialize)]
+struct ReaderRow<'a> {
+    #[serde(skip)]
+    topic: &'a str,
+    group: &'a str,
+    state: &'a str,
+    #[serde(rename = "type")]
+    kind: &'a str,
+    members: Option<usize>,
+    lag: Option<i64>,
+    uncounted: u64,
+}
+
+impl<'a> ReaderRow<'a> {
+    fn of(TopicReader { topic, info, lag }: &'a TopicReader) -> Self {
+        ReaderRow {
+            topic: topic.as_str(),
+            group: &info.group,
+            state: &info.state,
+            kind: info.kind.as_str(),
+            members: info.members_count(),
+            lag: lag.value(),
+            uncounted: lag.uncounted,
+        }
+    }
+}
+
+impl Row for ReaderRow<'_> {
+    const HEADERS: &'static [&'static str] = &["topic", "group", "state", "type", "members", "lag"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.topic.to_owned(),
+            self.group.to_owned(),
+            self.state.to_owned(),
+            self.kind.to_owned(),
+            or_dash(self.members),
+            or_dash(self.lag),
+        ]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("describe", "Show partitions, leaders, replicas, ISR, offsets and configs", run)
         .details("Configs that have Kafka's default value are shown only with -v.")
@@ -76,148 +178,111 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
     // Internal topics can be unhealthy too, and a pattern selects every topic that matches.
     let internal = health.is_some() || !selector.is_empty();
     let (topics, missing) = selector.find(&session, internal)?;
+
     let (configs, errors) = configs(&session, &topics)?;
-    let reassignments = Reassignments::fetch(
-        &session,
-        topics.iter().filter(|_| health == Some(Health::UnderReplicated)),
-        DETAILS_TIMEOUT,
-    );
+    let mut partitions = partition_states(&session, &topics, &configs, health)?;
+    let shown: Vec<&TopicInfo> = topics
+        .iter()
+        .filter(|topic| health.is_none() || partitions.contains_key(topic.name.as_str()))
+        .collect();
+    let readers = if args.groups {
+        let names: Vec<_> = shown.iter().map(|topic| topic.name.clone()).collect();
+        Some(session.block_on(groups::readers(&session.client, &names, &out))?)
+    } else {
+        None
+    };
+
+    let mut report = Report::new(out, "topics");
+    for topic in &shown {
+        let name = topic.name.as_str();
+        let states = partitions.remove(name);
+        let groups = readers.as_ref().map(|readers| {
+            readers.iter().filter(|reader| reader.topic == topic.name).map(ReaderRow::of).collect()
+        });
+        report.add(TopicItem {
+            name,
+            id: topic.id.map(|id| id.to_string()),
+            internal: topic.internal,
+            partitions: states,
+            configs: configs.get(name).map(|entries| entries.iter().map(ConfigRow::of).collect()),
+            groups,
+        });
+    }
+    for missing in missing {
+        report.fail(NameKey { name: &missing.name }, missing.failure);
+    }
+    for (name, error) in errors {
+        let failure = error::from_client(&error, format!("cannot describe configs: {error}"));
+        match health {
+            Some(Health::UnderMinIsr) => report.fail(NameKey { name: &name }, failure),
+            Some(_) => (),
+            None => out.warn(failure.message),
+        }
+    }
+    let outcome = report.finish();
+
+    if !out.json && health.is_none() {
+        show_configs(&topics, &configs, out)?;
+    }
+    if !out.json
+        && !shown.is_empty()
+        && let Some(readers) = &readers
+    {
+        out.line("")?;
+        out.print_rows(readers.iter().map(ReaderRow::of))?;
+    }
+    outcome
+}
+
+/// Fetches the offsets of all partitions, and returns the partitions that `health` selects.
+fn partition_states(
+    session: &Session,
+    topics: &[TopicInfo],
+    configs: &ByTopic<Vec<ConfigEntry>>,
+    health: Option<Health>,
+) -> Result<ByTopic<Vec<PartitionState>>, ClientError> {
+    let reassignments = if health == Some(Health::UnderReplicated) {
+        Reassignments::fetch(session, topics, DETAILS_TIMEOUT)
+    } else {
+        Reassignments::default()
+    };
     let partitions: Vec<(&TopicInfo, &PartitionInfo)> = topics
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
         .collect();
     let tps: Vec<TopicPartition> =
         partitions.iter().map(|(topic, partition)| topic.tp(partition)).collect();
-    let offsets = |spec, isolation| offsets(&session, &tps, spec, isolation);
     let (starts, ends, stable) = session.block_on(async {
         tokio::try_join!(
-            offsets(OffsetSpec::Earliest, Isolation::ReadUncommitted),
-            offsets(OffsetSpec::Latest, Isolation::ReadUncommitted),
-            offsets(OffsetSpec::Latest, Isolation::ReadCommitted),
+            offsets(session, &tps, OffsetSpec::Earliest, Isolation::ReadUncommitted),
+            offsets(session, &tps, OffsetSpec::Latest, Isolation::ReadUncommitted),
+            offsets(session, &tps, OffsetSpec::Latest, Isolation::ReadCommitted),
         )
     })?;
 
-    const HEADERS: &[&str] = &[
-        "topic",
-        "partition",
-        "leader",
-        "epoch",
-        "replicas",
-        "isr",
-        "offline",
-        "start",
-        "end",
-        "stable",
-    ];
-    let mut report = OldReport::new(out, "topics", HEADERS);
-    let mut objects: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
-    for (topic, partition) in &partitions {
-        let tp = topic.tp(partition);
-        let unhealthy = |health| {
-            is_unhealthy(
-                health,
-                partition,
-                reassignments.catching_up_count(topic, partition),
-                configs.get(topic.name.as_str()),
-            )
-        };
-        if !health.is_none_or(unhealthy) {
-            continue;
-        }
-        let at = |offsets: &Offsets| offsets.get(&tp).copied().flatten();
-        let ids = |ids: &[klog::types::BrokerId]| ids.iter().map(|id| id.get()).collect::<Vec<_>>();
-        let leader = partition.leader.map(|id| id.get());
-        let epoch = partition.epoch.map(|epoch| epoch.get());
-        objects.entry(topic.name.as_str()).or_default().push(json!({
-            "partition": partition.index.get(), "leader": leader, "leader_epoch": epoch, "replicas": ids(&partition.replicas),
-            "isr": ids(&partition.in_sync), "offline": ids(&partition.offline),
-            "start": at(&starts), "end": at(&ends), "stable": at(&stable),
-        }));
-        if !out.json {
-            let row = vec![
-                topic.name.to_string(),
-                partition.index.to_string(),
-                or_dash(leader),
-                or_dash(epoch),
-                list_of(ids(&partition.replicas)),
-                list_of(ids(&partition.in_sync)),
-                list_of(ids(&partition.offline)),
-                or_dash(at(&starts)),
-                or_dash(at(&ends)),
-                or_dash(at(&stable)),
-            ];
-            report.add(row, Value::Null);
-        }
-    }
-    let shown =
-        topics.iter().filter(|topic| health.is_none() || objects.contains_key(topic.name.as_str()));
-    let names: Vec<_> = shown.clone().map(|topic| topic.name.clone()).collect();
-    let readers = args
-        .groups
-        .then(|| session.block_on(groups::readers(&session.client, &names, &out)))
-        .transpose()?;
-    if out.json {
-        for topic in shown {
-            let entries = configs
-                .get(topic.name.as_str())
-                .map(|entries| entries.iter().map(config_json).collect::<Vec<_>>());
-            let mut object = json!({
-                "name": topic.name.as_str(), "id": topic.id.map(|id| id.to_string()), "internal": topic.internal,
-                "partitions": objects.get(topic.name.as_str()), "configs": entries,
-            });
-            if let Some(readers) = &readers {
-                object["groups"] = readers
-                    .iter()
-                    .filter(|reader| reader.topic == topic.name)
-                    .map(reader_json)
-                    .collect();
+    let mut states: ByTopic<Vec<PartitionState>> = ByTopic::new();
+    for ((topic, partition), tp) in partitions.into_iter().zip(&tps) {
+        if let Some(health) = health {
+            let catching_up = reassignments.catching_up_count(topic, partition);
+            if !is_unhealthy(health, partition, catching_up, configs.get(topic.name.as_str())) {
+                continue;
             }
-            report.add(Vec::new(), object);
         }
+        let at = |offsets: &Offsets| offsets.get(tp).copied().flatten();
+        let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.get()).collect();
+        states.entry(topic.name.to_string()).or_default().push(PartitionState {
+            partition: partition.index.get(),
+            leader: partition.leader.map(|id| id.get()),
+            leader_epoch: partition.epoch.map(|epoch| epoch.get()),
+            replicas: ids(&partition.replicas),
+            isr: ids(&partition.in_sync),
+            offline: ids(&partition.offline),
+            start: at(&starts),
+            end: at(&ends),
+            stable: at(&stable),
+        });
     }
-    for missing in missing {
-        report.fail(json!({ "name": missing.name }), missing.failure);
-    }
-    for (name, error) in errors {
-        let failure = error::from_client(&error, format!("cannot describe configs: {error}"));
-        match health {
-            Some(Health::UnderMinIsr) => report.fail(json!({ "name": name }), failure),
-            Some(_) => (),
-            None => out.warn(failure.message),
-        }
-    }
-    let outcome = report.finish();
-    if !out.json && health.is_none() {
-        show_configs(&topics, &configs, out)?;
-    }
-    if let Some(readers) = readers.filter(|_| !out.json && !names.is_empty()) {
-        out.line("")?;
-        out.table(
-            &["topic", "group", "state", "type", "members", "lag"],
-            &readers.iter().map(reader_row).collect::<Vec<_>>(),
-        )?;
-    }
-    outcome
-}
-
-fn reader_row(TopicReader { topic, info, lag }: &TopicReader) -> Vec<String> {
-    let members = or_dash(info.members_count());
-    let kind = info.kind.as_str().to_owned();
-    vec![
-        topic.to_string(),
-        info.group.clone(),
-        info.state.clone(),
-        kind,
-        members,
-        or_dash(lag.value()),
-    ]
-}
-
-fn reader_json(TopicReader { info, lag, .. }: &TopicReader) -> Value {
-    json!({
-        "group": info.group, "state": info.state, "type": info.kind.as_str(), "members": info.members_count(), "lag": lag.value(),
-        "uncounted": lag.uncounted,
-    })
+    Ok(states)
 }
 
 async fn offsets(
@@ -247,8 +312,12 @@ fn configs(
         session.block_on(session.client.admin().describe_configs(&resources, false))?
     {
         match entries {
-            Ok(entries) => _ = configs.insert(resource.name, entries),
-            Err(error) => _ = errors.insert(resource.name, error),
+            Ok(entries) => {
+                configs.insert(resource.name, entries);
+            }
+            Err(error) => {
+                errors.insert(resource.name, error);
+            }
         }
     }
     Ok((configs, errors))

@@ -74,17 +74,21 @@ impl Filter {
             )
             .into());
         }
+
         let reads_keys = args.jq.is_some()
             || args.grep.iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"));
-        let decoding = (!args.deserializer.is_empty()).then(|| {
-            DecodingOptions::parse(
+        let decoding = if args.deserializer.is_empty() {
+            None
+        } else {
+            let registry = args.registry.as_deref();
+            Some(DecodingOptions::parse(
                 &args.deserializer,
-                args.registry.as_deref(),
+                registry,
                 reads_keys,
                 args.jq.is_some(),
                 ctx,
-            )
-        });
+            ))
+        };
         Ok(Filter {
             range,
             has_relative_time: range_at(now_ms() - 1000).ok() != Some(range),
@@ -103,15 +107,16 @@ impl Filter {
     /// Returns `None` if the offsets alone decide which records are selected.
     pub fn predicate(&self) -> Option<Box<Predicate<'_>>> {
         let reads_contents = !self.grep.is_empty() || self.jq.is_some();
-        if !reads_contents
-            && ![self.range.from, self.range.to]
-                .iter()
-                .any(|bound| matches!(bound, Some(OffsetExpr::Time(_))))
-        {
+        let has_time_bound = [self.range.from, self.range.to]
+            .iter()
+            .any(|bound| matches!(bound, Some(OffsetExpr::Time(_))));
+        if !reads_contents && !has_time_bound {
             return None;
         }
+
         let times = TimeFilter::bounded(self.range);
-        let mut decoder = self.decoding.as_ref().filter(|_| reads_contents).map(RecordDecoder::new);
+        let mut decoder =
+            if reads_contents { self.decoding.as_ref().map(RecordDecoder::new) } else { None };
         Some(Box::new(move |view: &RecordView<'_>| {
             let selected = match &mut decoder {
                 _ if !times.contains(view.timestamp) => Ok(false),
@@ -156,6 +161,8 @@ fn hash(args: &FilterArgs, range: OffsetRange) -> Option<u64> {
     let times = [range.from, range.to]
         .map(|bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None });
     let mut lists = [args.grep.clone(), args.deserializer.clone()];
-    lists.iter_mut().for_each(|list| list.sort());
+    for list in &mut lists {
+        list.sort();
+    }
     Some(SipHasher::new().hash(json!([args.offset, times, lists, args.jq]).to_string().as_bytes()))
 }

@@ -1,13 +1,13 @@
 //! `klog topic grow`.
 
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{self, Assignment};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::OldReport;
+use crate::output::report::{Report, Row};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -33,6 +33,29 @@ enum NewCount {
     Additional(i32),
 }
 
+#[derive(Serialize)]
+struct GrowRow<'a> {
+    name: &'a str,
+    before: i32,
+    partitions: i32,
+    /// False in a dry run.
+    grown: bool,
+}
+
+impl Row for GrowRow<'_> {
+    const HEADERS: &'static [&'static str] = &["topic", "before", "after", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        let result = if self.grown { "grown" } else { "could grow" };
+        vec![
+            self.name.to_owned(),
+            self.before.to_string(),
+            self.partitions.to_string(),
+            result.to_owned(),
+        ]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("grow", "Add partitions to a topic", run)
         .details(
@@ -53,15 +76,15 @@ fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
     let assignment = args.assign.unwrap_or_default();
 
     let session = Session::open_current(ctx)?;
-    let before = i32::try_from(
-        session.block_on(session.client.refresh_topic(&topic, false))?.partitions.len(),
-    )?;
+    let current = session.block_on(session.client.refresh_topic(&topic, false))?;
+    let before = i32::try_from(current.partitions.len())?;
     let count = match args.to {
         NewCount::Total(count) => count,
         NewCount::Additional(count) => {
             before.checked_add(count).ok_or_else(|| invalid_count(&format!("+{count}")))?
         }
     };
+
     session.block_on(session.client.admin().create_partitions(
         &topic,
         count,
@@ -69,21 +92,18 @@ fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
         dry_run,
     ))?;
     // Wait until all brokers know the partitions, so that the next command finds them.
-    if !dry_run
-        && let Err(error) =
-            session.block_on(session.client.wait_for_topic(&topic, usize::try_from(count)?))
-    {
-        out.warn(format!(
-            "partitions were added to topic '{topic}' but are not ready yet: {error}"
-        ));
+    if !dry_run {
+        let ready =
+            session.block_on(session.client.wait_for_topic(&topic, usize::try_from(count)?));
+        if let Err(error) = ready {
+            out.warn(format!(
+                "partitions were added to topic '{topic}' but are not ready yet: {error}"
+            ));
+        }
     }
-    let mut report = OldReport::new(out, "topics", &["topic", "before", "after", "result"]);
-    let result = if dry_run { "could grow" } else { "grown" };
-    let row = vec![topic.to_string(), before.to_string(), count.to_string(), result.to_owned()];
-    report.add(
-        row,
-        json!({ "name": topic.as_str(), "before": before, "partitions": count, "grown": !dry_run }),
-    );
+
+    let mut report = Report::new(out, "topics");
+    report.add(GrowRow { name: topic.as_str(), before, partitions: count, grown: !dry_run });
     report.finish()
 }
 

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{Isolation, OffsetSpec, TopicInfo};
 use klog::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
-use serde_json::json;
+use serde::Serialize;
 
 use super::reassignments::Reassignments;
 use super::{DETAILS_TIMEOUT, TopicSelector};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::output::Output;
-use crate::output::report::{OldReport, format_size, or_dash};
+use crate::output::keys::NameKey;
+use crate::output::report::{Report, Row, format_size, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -29,6 +30,46 @@ struct ListArgs {
     /// Print only the names (faster)
     #[arg(long)]
     names: bool,
+}
+
+#[derive(Serialize)]
+struct TopicRow<'a> {
+    name: &'a str,
+    id: Option<String>,
+    internal: bool,
+    partitions: usize,
+    replicas: usize,
+    records: Option<u64>,
+    bytes: Option<u64>,
+}
+
+impl Row for TopicRow<'_> {
+    const HEADERS: &'static [&'static str] =
+        &["topic", "partitions", "replicas", "records", "size"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.name.to_owned(),
+            self.partitions.to_string(),
+            self.replicas.to_string(),
+            or_dash(self.records),
+            or_dash(self.bytes.map(format_size)),
+        ]
+    }
+}
+
+/// A row of `--names`.
+#[derive(Serialize)]
+struct NameRow<'a> {
+    name: &'a str,
+}
+
+impl Row for NameRow<'_> {
+    const HEADERS: &'static [&'static str] = &["topic"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.to_owned()]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -54,39 +95,33 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let (topics, missing) = selector.find(&session, args.internal)?;
     if args.names {
-        let mut report = OldReport::new(out, "topics", &["topic"]);
-        topics.iter().for_each(|topic| {
-            report.add(vec![topic.name.to_string()], json!({ "name": topic.name.as_str() }))
-        });
-        missing
-            .into_iter()
-            .for_each(|missing| report.fail(json!({ "name": missing.name }), missing.failure));
+        let mut report = Report::new(out, "topics");
+        for topic in &topics {
+            report.add(NameRow { name: topic.name.as_str() });
+        }
+        for missing in missing {
+            report.fail(NameKey { name: &missing.name }, missing.failure);
+        }
         return report.finish();
     }
+
     let reassignments = Reassignments::fetch(&session, &topics, DETAILS_TIMEOUT);
     let counts = record_counts(&session, &topics, out);
     let sizes = sizes(&session, &topics, out);
-    let mut report =
-        OldReport::new(out, "topics", &["topic", "partitions", "replicas", "records", "size"]);
+    let mut report = Report::new(out, "topics");
     for topic in &topics {
-        let replicas = reassignments.replication_factor(topic);
-        let records = counts.get(&topic.name).copied();
-        let bytes = sizes.get(&topic.name).copied();
-        let row = vec![
-            topic.name.to_string(),
-            topic.partitions.len().to_string(),
-            replicas.to_string(),
-            or_dash(records),
-            or_dash(bytes.map(format_size)),
-        ];
-        let object = json!({
-            "name": topic.name.as_str(), "id": topic.id.map(|id| id.to_string()), "internal": topic.internal,
-            "partitions": topic.partitions.len(), "replicas": replicas, "records": records, "bytes": bytes,
+        report.add(TopicRow {
+            name: topic.name.as_str(),
+            id: topic.id.map(|id| id.to_string()),
+            internal: topic.internal,
+            partitions: topic.partitions.len(),
+            replicas: reassignments.replication_factor(topic),
+            records: counts.get(&topic.name).copied(),
+            bytes: sizes.get(&topic.name).copied(),
         });
-        report.add(row, object);
     }
     for missing in missing {
-        report.fail(json!({ "name": missing.name }), missing.failure);
+        report.fail(NameKey { name: &missing.name }, missing.failure);
     }
     report.finish()
 }
@@ -112,6 +147,7 @@ fn record_counts(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeM
         out.debug("cannot get record counts");
         return BTreeMap::new();
     };
+
     let mut counts: BTreeMap<TopicName, Option<u64>> = BTreeMap::new();
     for ((tp, start), (_, end)) in starts.iter().zip(&ends) {
         let count = match (start, end) {
@@ -144,6 +180,7 @@ fn sizes(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeMap<Topic
     for (broker, error) in &failed {
         out.debug(format!("cannot get topic sizes from broker {broker}: {error}"));
     }
+
     let responded: BTreeSet<BrokerId> =
         dirs.iter().map(|dir| dir.broker).filter(|broker| !failed.contains_key(broker)).collect();
     // Some hosted services list no replicas.

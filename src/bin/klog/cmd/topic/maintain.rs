@@ -2,22 +2,61 @@
 //! cluster.
 
 use klog::client::ClientError;
-use klog::cluster::{ClusterError, LogAction, maintain_logs};
+use klog::cluster::{ClusterError, LogAction, MaintainedReplica, maintain_logs};
 use klog::toolkit::topic_config::policy_of;
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
-use crate::output::report::{OldReport, format_size};
+use crate::output::keys::PartitionKey;
+use crate::output::report::{Report, Row, format_size};
 use crate::session::{self, Session};
 
 #[derive(clap::Args)]
 struct MaintainArgs {
     /// Topic name
     topic: String,
+}
+
+#[derive(Serialize)]
+struct ReplicaRow {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    node: i32,
+    start_offset: i64,
+    bytes_before: u64,
+    bytes_after: u64,
+}
+
+impl ReplicaRow {
+    fn of(replica: &MaintainedReplica) -> Self {
+        ReplicaRow {
+            tp: PartitionKey::of(&replica.tp),
+            node: replica.node.get(),
+            start_offset: replica.start_offset,
+            bytes_before: replica.bytes_before,
+            bytes_after: replica.bytes_after,
+        }
+    }
+}
+
+impl Row for ReplicaRow {
+    const HEADERS: &'static [&'static str] =
+        &["topic", "partition", "node", "start", "before", "after"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.tp.topic.clone(),
+            self.tp.partition.to_string(),
+            self.node.to_string(),
+            self.start_offset.to_string(),
+            format_size(self.bytes_before),
+            format_size(self.bytes_after),
+        ]
+    }
 }
 
 pub fn compact_command() -> Subcommand {
@@ -60,6 +99,7 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
     let name = TopicName::new(&args.topic).map_err(ClientError::from)?;
     let (verb, needed_policy) =
         if action == LogAction::Compact { ("compact", "compact") } else { ("expire", "delete") };
+
     let config = session::config(ctx)?;
     let Some(home) = config.local_cluster() else {
         let brokers = config.client.bootstrap_servers;
@@ -72,6 +112,7 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
             .into());
     };
     out.hints.set_local_cluster(&home, None, session::default_brokers);
+
     let session = Session::open(ctx)?;
     let topic = session.block_on(session.client.refresh_topic(&name, false))?;
     let configs = session.topic_configs(&args.topic)?;
@@ -86,6 +127,7 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
         );
         return Err(Failure::failed("cleanup_policy", message).hint(hint).into());
     }
+
     let replicas = session.block_on(maintain_logs(&home, &topic, action)).map_err(|error| {
         let is_down =
             matches!(error, ClusterError::WrongState { .. } | ClusterError::CutOff { .. });
@@ -95,30 +137,16 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
         );
         error::classify(&anyhow::Error::from(error).context(context))
     })?;
-    let mut report = OldReport::new(
-        out,
-        "replicas",
-        &["topic", "partition", "node", "start", "before", "after"],
-    );
+
+    let mut report = Report::new(out, "replicas");
     for replica in &replicas {
-        let partition = replica.tp.partition.get();
-        let node = replica.node.get();
-        let start = replica.start_offset;
-        let sizes = [replica.bytes_before, replica.bytes_after].map(format_size);
-        report.add(
-            [name.to_string(), partition.to_string(), node.to_string(), start.to_string()]
-                .into_iter()
-                .chain(sizes)
-                .collect(),
-            json!({
-                "topic": args.topic, "partition": partition, "node": node, "start_offset": start,
-                "bytes_before": replica.bytes_before, "bytes_after": replica.bytes_after,
-            }),
-        );
+        report.add(ReplicaRow::of(replica));
     }
     let uncompacted =
         replicas.iter().find_map(|replica| Some((&replica.tp, replica.uncompacted_from?)));
-    if let Some((tp, offset)) = uncompacted.filter(|_| action == LogAction::Compact) {
+    if action == LogAction::Compact
+        && let Some((tp, offset)) = uncompacted
+    {
         out.warn(format!(
             "{tp} is compacted only below offset {offset}, because of min.compaction.lag.ms or an \
              open transaction"

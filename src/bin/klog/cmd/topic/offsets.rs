@@ -7,13 +7,14 @@ use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::format::time::format_time;
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::types::{CollectMap as _, LeaderEpoch, TopicPartition};
-use serde_json::json;
+use serde::{Serialize, Serializer};
 
 use crate::args::{self, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::keys::{PartitionKey, TopicKey};
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -36,8 +37,69 @@ struct OffsetsArgs {
     ///
     /// The end offset is the high watermark for 'uncommitted', and the last stable offset for
     /// 'committed'.
-    #[arg(long, value_name = "LEVEL", default_value = "uncommitted", value_parser = args::choice(args::ISOLATION_LEVELS))]
+    #[arg(long, value_name = "LEVEL", default_value = "uncommitted")]
+    #[arg(value_parser = args::choice(args::ISOLATION_LEVELS))]
     isolation: Isolation,
+}
+
+/// The label of `-o` or `--epoch`, and the offset that it found in each partition.
+type Lookup = (String, BTreeMap<TopicPartition, Option<i64>>);
+
+#[derive(Serialize)]
+struct OffsetsRow<'a> {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    start: i64,
+    end: i64,
+    newest: Option<i64>,
+    newest_timestamp: Option<i64>,
+    /// The result of each lookup, in the order of the flags.
+    #[serde(serialize_with = "serialize_as_map")]
+    asked: Vec<(&'a str, Option<i64>)>,
+}
+
+impl<'a> OffsetsRow<'a> {
+    /// Returns `None` if the partition's offsets are unknown.
+    fn new(
+        tp: &TopicPartition,
+        watermarks: &Watermarks,
+        newest: Option<&ListedOffset>,
+        lookups: &'a [Lookup],
+    ) -> Option<Self> {
+        let (start, end) = watermarks.of(tp)?;
+        Some(OffsetsRow {
+            tp: PartitionKey::of(tp),
+            start: start.get(),
+            end: end.get(),
+            newest: newest.and_then(|newest| newest.offset).map(|offset| offset.get()),
+            newest_timestamp: newest.and_then(|newest| newest.timestamp).map(|time| time.0),
+            asked: lookups
+                .iter()
+                .map(|(label, found)| (label.as_str(), found.get(tp).copied().flatten()))
+                .collect(),
+        })
+    }
+}
+
+impl Row for OffsetsRow<'_> {
+    const HEADERS: &'static [&'static str] =
+        &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"];
+
+    fn cells(&self) -> Vec<String> {
+        let list =
+            |items: Vec<String>| if items.is_empty() { "-".to_owned() } else { items.join(" ") };
+        vec![
+            self.tp.topic.clone(),
+            self.tp.partition.to_string(),
+            self.start.to_string(),
+            self.end.to_string(),
+            (self.end - self.start).to_string(),
+            or_dash(self.newest),
+            or_dash(self.newest_timestamp.map(format_time)),
+            list(self.asked.iter().map(|(label, _)| label.to_string()).collect()),
+            list(self.asked.iter().map(|(_, offset)| or_dash(*offset)).collect()),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -54,15 +116,11 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, OffsetsArgs { topic: names, partitions, offset: positions, epoch, isolation }) =
-        (ctx.out, args);
+    let out = ctx.out;
+    let OffsetsArgs { topic: names, partitions, offset: positions, epoch, isolation } = args;
 
     let session = Session::open(ctx)?;
-    let mut report = OldReport::new(
-        out,
-        "partitions",
-        &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"],
-    );
+    let mut report = Report::new(out, "partitions");
     let topics = args::unique(&names);
     let found = session.block_on(concurrently(
         topics
@@ -73,7 +131,8 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut watermarks = session.watermarks_at(&all, isolation)?;
     // Partitions whose end offset request failed are skipped, so that they do not time out again.
     let newest = newest(&session, &mut watermarks)?;
-    let mut lookups: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
+
+    let mut lookups: Vec<Lookup> = Vec::new();
     for (label, position) in &positions {
         let found = session.resolve_offsets(*position, &watermarks)?;
         lookups.push((
@@ -87,56 +146,38 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut found = BTreeMap::new();
         for (tp, end) in session.block_on(session.client.admin().ends_of_epochs(&request))? {
             match end {
-                Ok(end) => drop(found.insert(tp, end.map(|(_, end)| end.get()))),
+                Ok(end) => {
+                    found.insert(tp, end.map(|(_, end)| end.get()));
+                }
                 Err(error) => watermarks.failed.push((tp, error)),
             }
         }
         lookups.push((format!("end of epoch {epoch}"), found));
     }
+
     for (topic, tps) in topics.iter().zip(found) {
         match tps {
-            Ok(tps) => tps
-                .iter()
-                .for_each(|tp| add_row(&mut report, tp, &watermarks, newest.get(tp), &lookups)),
-            Err(error) => report.fail(json!({ "topic": topic }), error),
+            Ok(tps) => {
+                for tp in &tps {
+                    if let Some(row) = OffsetsRow::new(tp, &watermarks, newest.get(tp), &lookups) {
+                        report.add(row);
+                    }
+                }
+            }
+            Err(error) => report.fail(TopicKey { topic }, error),
         }
     }
     for (tp, error) in watermarks.failed.drain(..) {
-        report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error);
+        report.fail(PartitionKey::of(&tp), error);
     }
     report.finish()
 }
 
-fn add_row(
-    report: &mut OldReport,
-    tp: &TopicPartition,
-    watermarks: &Watermarks,
-    newest: Option<&ListedOffset>,
-    lookups: &[(String, BTreeMap<TopicPartition, Option<i64>>)],
-) {
-    let Some((start, end)) = watermarks.of(tp) else { return };
-    let newest_offset = newest.and_then(|newest| newest.offset).map(|offset| offset.get());
-    let newest_time = newest.and_then(|newest| newest.timestamp).map(|time| time.0);
-    let at = |found: &BTreeMap<TopicPartition, Option<i64>>| found.get(tp).copied().flatten();
-    let list = |items: Vec<String>| if items.is_empty() { "-".to_owned() } else { items.join(" ") };
-    let row = vec![
-        tp.topic.to_string(),
-        tp.partition.to_string(),
-        start.to_string(),
-        end.to_string(),
-        (end - start).get().to_string(),
-        or_dash(newest_offset),
-        or_dash(newest_time.map(format_time)),
-        list(lookups.iter().map(|(label, _)| label.clone()).collect()),
-        list(lookups.iter().map(|(_, found)| or_dash(at(found))).collect()),
-    ];
-    let by_label: serde_json::Map<String, serde_json::Value> =
-        lookups.iter().map(|(label, found)| (label.clone(), json!(at(found)))).collect();
-    let object = json!({
-        "topic": tp.topic.as_str(), "partition": tp.partition.get(), "start": start.get(), "end": end.get(),
-        "newest": newest_offset, "newest_timestamp": newest_time, "asked": by_label,
-    });
-    report.add(row, object);
+fn serialize_as_map<S: Serializer>(
+    pairs: &[(&str, Option<i64>)],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(pairs.iter().copied())
 }
 
 /// Fetches the record with the largest timestamp of each partition. Skips brokers that do not
@@ -148,11 +189,13 @@ fn newest(
     let request: Vec<(TopicPartition, OffsetSpec)> =
         watermarks.partitions().map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
     let mut found = BTreeMap::new();
-    for (tp, listed) in session
-        .block_on(session.client.admin().list_offsets(&request, Isolation::ReadUncommitted))?
-    {
+    let admin = session.client.admin();
+    let results = session.block_on(admin.list_offsets(&request, Isolation::ReadUncommitted))?;
+    for (tp, listed) in results {
         match listed {
-            Ok(listed) => drop(found.insert(tp, listed)),
+            Ok(listed) => {
+                found.insert(tp, listed);
+            }
             Err(ClientError::Unsupported { .. }) => {}
             Err(error) => watermarks.failed.push((tp, error)),
         }

@@ -4,9 +4,10 @@ use std::time::Instant;
 
 use klog::client::{Acks, ClientError};
 use klog::toolkit::format::text::list_of;
-use klog::toolkit::redrive::{Redrive, RedriveCount, RedriveParams};
+use klog::toolkit::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
+use serde_json::Value;
 
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
@@ -14,7 +15,7 @@ use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Unit;
-use crate::output::report::{count_of, or_dash};
+use crate::output::report::{Row, count_of, or_dash};
 use crate::process::signals::Shutdown;
 use crate::session::Session;
 
@@ -38,6 +39,50 @@ struct RedriveArgs {
     overwrite: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+/// The number of dead letters with one target and error.
+#[derive(Serialize)]
+struct SelectedRow<'a> {
+    target: &'a str,
+    records: u64,
+    error: Option<&'a str>,
+}
+
+impl<'a> SelectedRow<'a> {
+    fn of(count: &'a RedriveCount) -> Self {
+        let error = Some(count.error.as_str()).filter(|error| !error.is_empty());
+        SelectedRow { target: count.target.as_str(), records: count.records, error }
+    }
+}
+
+impl Row for SelectedRow<'_> {
+    const HEADERS: &'static [&'static str] = &["target", "records", "error"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.target.to_owned(), self.records.to_string(), or_dash(self.error)]
+    }
+}
+
+#[derive(Serialize)]
+struct RedriveResult<'a> {
+    topic: &'a str,
+    selected: Vec<SelectedRow<'a>>,
+    sent: u64,
+    already_sent: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    also_read: Vec<&'a str>,
+    #[serde(flatten)]
+    newer_state: Option<NewerState>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    errors: Vec<Value>,
+}
+
+/// The records whose keys have newer state in a compacted target.
+#[derive(Serialize)]
+struct NewerState {
+    outdated: u64,
+    held_back: u64,
 }
 
 pub fn command() -> Subcommand {
@@ -83,6 +128,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let topic = name(&args.topic)?;
     let to = args.to.as_deref().map(name).transpose()?;
+
     let session = connect(ctx)?;
     let params = RedriveParams {
         topic: topic.clone(),
@@ -94,16 +140,8 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         overwrite: args.overwrite,
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
-    let error_of =
-        |count: &RedriveCount| Some(count.error.clone()).filter(|error| !error.is_empty());
     if !out.json && !plan.counts.is_empty() {
-        let row = |count: &RedriveCount| {
-            vec![count.target.to_string(), count.records.to_string(), or_dash(error_of(count))]
-        };
-        out.table(
-            &["target", "records", "error"],
-            &plan.counts.iter().map(row).collect::<Vec<_>>(),
-        )?;
+        out.print_rows(plan.counts.iter().map(SelectedRow::of))?;
     }
     if !out.json && plan.already_sent > 0 {
         out.info(format!(
@@ -127,6 +165,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
             &format!("Send {} from {topic}{also_read}?", count_of(plan.records(), "record")),
             args.confirm.yes,
         )?;
+
         let shutdown = Shutdown::install(out)?;
         let start_time = Instant::now();
         let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
@@ -149,13 +188,40 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
             start_time.elapsed().as_secs_f64()
         )
     };
-    let hint = if args.again {
-        "with --again, another run repeats the records that this one sent"
+
+    let failures = failures_of(&outcome, args.again);
+    if out.json {
+        let newer_state = NewerState {
+            outdated: plan.outdated.max(outcome.held_back),
+            held_back: outcome.held_back,
+        };
+        out.print_json(&RedriveResult {
+            topic: topic.as_str(),
+            selected: plan.counts.iter().map(SelectedRow::of).collect(),
+            sent: outcome.sent,
+            already_sent: outcome.already_sent,
+            also_read: plan.also_read.iter().map(TopicName::as_str).collect(),
+            newer_state: Some(newer_state).filter(|state| state.outdated > 0),
+            errors: failures.iter().map(|failure| out.error_json(failure)).collect(),
+        })?;
     } else {
-        "run the command again to resume"
-    };
+        for failure in &failures {
+            out.error(failure);
+        }
+        out.info(summary);
+    }
+    if failures.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+}
+
+/// Returns the reasons why selected records were not sent.
+fn failures_of(outcome: &RedriveOutcome, again: bool) -> Vec<Failure> {
     let mut failures = Vec::new();
     if !outcome.is_complete {
+        let hint = if again {
+            "with --again, another run repeats the records that this one sent"
+        } else {
+            "run the command again to resume"
+        };
         failures.push(Failure::interrupted("interrupted before all records were sent").hint(hint));
     }
     if outcome.held_back > 0 {
@@ -163,31 +229,10 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
             "held back {} that may replace newer state in a compacted topic",
             count_of(outcome.held_back, "record")
         );
-        failures.push(
-            Failure::failed("newer_state", message)
-                .hint("use --overwrite to send such records, or --to for another topic"),
-        );
+        let hint = "use --overwrite to send such records, or --to for another topic";
+        failures.push(Failure::failed("newer_state", message).hint(hint));
     }
-    if out.json {
-        let count = |count: &RedriveCount| json!({ "target": count.target.as_str(), "records": count.records, "error": error_of(count) });
-        let selected: Vec<_> = plan.counts.iter().map(count).collect();
-        let mut object = json!({ "topic": topic.as_str(), "selected": selected, "sent": outcome.sent, "already_sent": outcome.already_sent });
-        if !plan.also_read.is_empty() {
-            object["also_read"] = plan.also_read.iter().map(TopicName::as_str).collect();
-        }
-        if plan.outdated > 0 || outcome.held_back > 0 {
-            object["outdated"] = json!(plan.outdated.max(outcome.held_back));
-            object["held_back"] = json!(outcome.held_back);
-        }
-        if !failures.is_empty() {
-            object["errors"] = failures.iter().map(|failure| out.error_json(failure)).collect();
-        }
-        out.print_json(&object)?;
-    } else {
-        failures.iter().for_each(|failure| out.error(failure));
-        out.info(summary);
-    }
-    if failures.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+    failures
 }
 
 /// The records share their transactions with the ledger, so the user's `acks` and

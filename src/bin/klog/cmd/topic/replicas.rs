@@ -6,14 +6,15 @@ use std::time::{Duration, Instant};
 use klog::client::{ClientError, Cluster, PartitionInfo, Reassignment, TopicInfo, Topics};
 use klog::toolkit::reassignment::{self, ReplicaChange};
 use klog::types::{BrokerId, TopicPartition};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::TopicSelector;
 use crate::args::{self, Assignment, ConfirmArgs, InvalidValue, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, count_of, list_of};
+use crate::output::keys::{PartitionKey, TopicKey};
+use crate::output::report::{Report, Row, count_of, list_of};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
 use crate::session::Session;
@@ -74,6 +75,48 @@ enum Action {
     },
 }
 
+#[derive(Serialize)]
+struct ChangeKey {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    from: Vec<i32>,
+    to: Vec<i32>,
+}
+
+impl ChangeKey {
+    fn of(change: &ReplicaChange) -> Self {
+        let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.get()).collect();
+        ChangeKey { tp: PartitionKey::of(&change.tp), from: ids(&change.from), to: ids(&change.to) }
+    }
+}
+
+#[derive(Serialize)]
+struct ChangeRow {
+    #[serde(flatten)]
+    change: ChangeKey,
+    result: &'static str,
+}
+
+impl ChangeRow {
+    fn new(change: &ReplicaChange, result: &'static str) -> Self {
+        ChangeRow { change: ChangeKey::of(change), result }
+    }
+}
+
+impl Row for ChangeRow {
+    const HEADERS: &'static [&'static str] = &["topic", "partition", "from", "to", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.change.tp.topic.clone(),
+            self.change.tp.partition.to_string(),
+            list_of(&self.change.from),
+            list_of(&self.change.to),
+            self.result.to_owned(),
+        ]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("replicas", "Change the replication factor or reassign partitions", run)
         .details(
@@ -103,18 +146,19 @@ fn run(args: ReplicasArgs, ctx: &Context) -> anyhow::Result<()> {
             .hint("use 'klog topic replicas TOPIC -r N'")
             .into());
     }
+
     let session = Session::open_current(ctx)?;
     let (topics, missing) = selector.find(&session, true)?;
     let wanted = |partition: &PartitionInfo| {
         partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition.index.get()))
     };
-    let mut report =
-        OldReport::new(out, "partitions", &["topic", "partition", "from", "to", "result"]);
+    let mut report = Report::new(out, "partitions");
     for missing in
         missing.into_iter().chain(selector.missing_partitions(&topics, partitions.as_ref()))
     {
-        report.fail(json!({ "topic": missing.name }), missing.failure);
+        report.fail(TopicKey { topic: &missing.name }, missing.failure);
     }
+
     let tps: Vec<TopicPartition> = topics
         .iter()
         .flat_map(|topic| {
@@ -125,39 +169,7 @@ fn run(args: ReplicasArgs, ctx: &Context) -> anyhow::Result<()> {
         Action::Show => show(&session, &tps, &mut report)?,
         Action::Cancel => cancel(&session, &tps, args.confirm, &mut report)?,
         Action::Assign(_) | Action::Spread { .. } => {
-            let (cluster, moving) =
-                session.block_on(session.client.admin().after_reassignments())?;
-            let cordoned = match action {
-                Action::Spread { .. } => session.block_on(
-                    session.client.admin().cordoned_brokers(cluster.brokers.keys().copied()),
-                ),
-                Action::Show | Action::Cancel | Action::Assign(_) => BTreeSet::new(),
-            };
-            let mut changes = Vec::new();
-            for topic in topics.iter().map(|topic| cluster.topics.get(&topic.name).unwrap_or(topic))
-            {
-                for change in plan(&cluster, &cordoned, topic, &action, &wanted)? {
-                    match moving.iter().find(|moving| moving.tp == change.tp) {
-                        Some(moving) => {
-                            changes.push(ReplicaChange { from: moving.origin(), ..change })
-                        }
-                        None if change.from == change.to => {
-                            add_row(&mut report, &change, "as it is")
-                        }
-                        None => changes.push(change),
-                    }
-                }
-            }
-            let added = changes
-                .iter()
-                .flat_map(|change| change.to.iter().filter(|id| !change.from.contains(id)));
-            for id in added.filter(|id| !cluster.brokers.contains_key(id)).collect::<BTreeSet<_>>()
-            {
-                out.warn(format!(
-                    "broker {id} is not available: the reassignment waits if it is down, and is \
-                     rejected if it does not exist"
-                ));
-            }
+            let changes = plan_topics(&session, &topics, &action, &wanted, &mut report)?;
             execute(&session, &changes, &args, &mut report)?;
         }
     }
@@ -187,6 +199,48 @@ fn parse_brokers(list: &str) -> Result<BrokerIds, InvalidValue> {
     let ids: Option<BrokerIds> =
         list.split(',').map(|id| id.trim().parse().ok().and_then(BrokerId::new)).collect();
     ids.ok_or_else(|| InvalidValue::new("expected broker ids").hint("use a list such as 1,2,3"))
+}
+
+/// Returns the reassignments to start. Reports the partitions that need none, and warns about
+/// unavailable brokers.
+fn plan_topics(
+    session: &Session,
+    topics: &[TopicInfo],
+    action: &Action,
+    wanted: &impl Fn(&PartitionInfo) -> bool,
+    report: &mut Report<ChangeRow>,
+) -> anyhow::Result<Vec<ReplicaChange>> {
+    let admin = session.client.admin();
+    let (cluster, moving) = session.block_on(admin.after_reassignments())?;
+    let cordoned = match action {
+        Action::Spread { .. } => {
+            session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()))
+        }
+        Action::Show | Action::Cancel | Action::Assign(_) => BTreeSet::new(),
+    };
+
+    let mut changes = Vec::new();
+    for topic in topics {
+        let topic = cluster.topics.get(&topic.name).unwrap_or(topic);
+        for change in plan(&cluster, &cordoned, topic, action, wanted)? {
+            match moving.iter().find(|moving| moving.tp == change.tp) {
+                Some(moving) => changes.push(ReplicaChange { from: moving.origin(), ..change }),
+                None if change.from == change.to => report.add(ChangeRow::new(&change, "as it is")),
+                None => changes.push(change),
+            }
+        }
+    }
+
+    let added =
+        changes.iter().flat_map(|change| change.to.iter().filter(|id| !change.from.contains(id)));
+    let unavailable: BTreeSet<_> = added.filter(|id| !cluster.brokers.contains_key(id)).collect();
+    for id in unavailable {
+        session.out.warn(format!(
+            "broker {id} is not available: the reassignment waits if it is down, and is rejected \
+             if it does not exist"
+        ));
+    }
+    Ok(changes)
 }
 
 fn plan(
@@ -227,13 +281,15 @@ fn plan(
     Ok(changes)
 }
 
-fn show(session: &Session, tps: &[TopicPartition], report: &mut OldReport) -> anyhow::Result<()> {
+fn show(
+    session: &Session,
+    tps: &[TopicPartition],
+    report: &mut Report<ChangeRow>,
+) -> anyhow::Result<()> {
     for moving in session.block_on(session.client.admin().list_reassignments(Some(tps)))? {
-        add_row(
-            report,
-            &ReplicaChange { tp: moving.tp.clone(), from: moving.origin(), to: moving.target() },
-            "moving",
-        );
+        let change =
+            ReplicaChange { tp: moving.tp.clone(), from: moving.origin(), to: moving.target() };
+        report.add(ChangeRow::new(&change, "moving"));
     }
     Ok(())
 }
@@ -242,7 +298,7 @@ fn cancel(
     session: &Session,
     tps: &[TopicPartition],
     flags: ConfirmArgs,
-    report: &mut OldReport,
+    report: &mut Report<ChangeRow>,
 ) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let moving = session.block_on(admin.list_reassignments(Some(tps)))?;
@@ -257,9 +313,12 @@ fn cancel(
         return Ok(());
     }
     if flags.dry_run {
-        changes.iter().for_each(|change| add_row(report, change, "would be taken back"));
+        for change in &changes {
+            report.add(ChangeRow::new(change, "would be taken back"));
+        }
         return Ok(());
     }
+
     confirm(
         session,
         &format!("Cancel {}?", count_of(changes.len() as u64, "reassignment")),
@@ -267,10 +326,11 @@ fn cancel(
         flags.yes,
     )?;
     let request: Vec<_> = changes.iter().map(|change| (change.tp.clone(), None)).collect();
-    for (change, (_, outcome)) in changes.iter().zip(session.block_on(admin.reassign(&request))?) {
+    let outcomes = session.block_on(admin.reassign(&request))?;
+    for (change, (_, outcome)) in changes.iter().zip(outcomes) {
         match outcome {
-            Ok(()) => add_row(report, change, "taken back"),
-            Err(error) => report.fail(object(change), error),
+            Ok(()) => report.add(ChangeRow::new(change, "taken back")),
+            Err(error) => report.fail(ChangeKey::of(change), error),
         }
     }
     Ok(())
@@ -295,40 +355,47 @@ fn confirm(
             .zip(now.partition(&change.tp))
             .is_some_and(|(old, new)| old.replicas != new.replicas)
     };
-    match changes.iter().find(has_moved).filter(|_| !yes) {
-        Some(change) => Err(Failure::outdated(&format!("the replicas of {} changed", change.tp))),
-        None => Ok(()),
+    if !yes && let Some(change) = changes.iter().find(has_moved) {
+        return Err(Failure::outdated(&format!("the replicas of {} changed", change.tp)));
     }
+    Ok(())
 }
 
 fn execute(
     session: &Session,
     changes: &[ReplicaChange],
     args: &ReplicasArgs,
-    report: &mut OldReport,
+    report: &mut Report<ChangeRow>,
 ) -> anyhow::Result<()> {
     let out = session.out;
     let timeout = args.timeout;
     if args.confirm.dry_run {
-        changes.iter().for_each(|change| add_row(report, change, "would move"));
+        for change in changes {
+            report.add(ChangeRow::new(change, "would move"));
+        }
         return Ok(());
     }
     if changes.is_empty() {
         return Ok(());
     }
+
     confirm(
         session,
         &format!("Reassign {}?", count_of(changes.len() as u64, "partition")),
         changes,
         args.confirm.yes,
     )?;
+
     // Handle signals from here on, to tell the user that the reassignments continue.
     let shutdown = Shutdown::install(out)?;
     let started = start(session, changes, report)?;
     if args.no_wait {
-        started.iter().for_each(|change| add_row(report, change, "moving"));
+        for change in &started {
+            report.add(ChangeRow::new(change, "moving"));
+        }
         return Ok(());
     }
+
     let pending = wait_for(session, &started, out, timeout, &shutdown)?;
     let pending_for = |change: &ReplicaChange| pending.iter().find(|moving| moving.tp == change.tp);
     let diverted = find_diverted(
@@ -337,7 +404,9 @@ fn execute(
     )?;
     for change in &started {
         match pending_for(change) {
-            Some(moving) => report.fail(object(change), timeout_failure(session, moving, timeout)),
+            Some(moving) => {
+                report.fail(ChangeKey::of(change), timeout_failure(session, moving, timeout))
+            }
             None if diverted.contains(&change) => {
                 let text = format!(
                     "{} was not reassigned to {}: the reassignment was cancelled or replaced, or \
@@ -346,12 +415,12 @@ fn execute(
                     list_of(&change.to)
                 );
                 report.fail(
-                    object(change),
+                    ChangeKey::of(change),
                     Failure::failed("not_moved", text)
                         .hint("show its replicas with 'klog topic describe'"),
                 );
             }
-            None => add_row(report, change, "moved"),
+            None => report.add(ChangeRow::new(change, "moved")),
         }
     }
     Ok(())
@@ -378,17 +447,16 @@ fn find_diverted<'a>(
 pub fn start(
     session: &Session,
     changes: &[ReplicaChange],
-    report: &mut OldReport,
+    report: &mut Report<impl Row>,
 ) -> anyhow::Result<Vec<ReplicaChange>> {
     let request: Vec<_> =
         changes.iter().map(|change| (change.tp.clone(), Some(change.to.clone()))).collect();
+    let outcomes = session.block_on(session.client.admin().reassign(&request))?;
     let mut started = Vec::new();
-    for (change, (_, outcome)) in
-        changes.iter().zip(session.block_on(session.client.admin().reassign(&request))?)
-    {
+    for (change, (_, outcome)) in changes.iter().zip(outcomes) {
         match outcome {
             Ok(()) => started.push(change.clone()),
-            Err(error) => report.fail(object(change), error),
+            Err(error) => report.fail(ChangeKey::of(change), error),
         }
     }
     Ok(started)
@@ -407,11 +475,9 @@ fn wait_for(
     let mut progress = out.progress("reassigned", Some(tps.len() as u64), Unit::Partitions);
     let start_time = Instant::now();
     loop {
-        let Some(pending) = session.block_on(
-            shutdown
-                .clone()
-                .run_until_requested(session.client.admin().list_reassignments(Some(&tps))),
-        ) else {
+        let request = async { session.client.admin().list_reassignments(Some(&tps)).await };
+        let listed = session.block_on(shutdown.clone().run_until_requested(request));
+        let Some(pending) = listed else {
             progress.clear();
             return Err(Failure::interrupted("interrupted before the reassignment completed")
                 .hint(STILL_RUNNING_HINT)
@@ -435,35 +501,16 @@ fn timeout_failure(session: &Session, moving: &Reassignment, timeout: Duration) 
     }
     let awaited: Vec<&BrokerId> =
         moving.adding.iter().filter(|id| !moving.removing.contains(id)).collect();
-    let text = match awaited.is_empty() {
-        true => {
-            format!("{}: reassignment still in progress after {} s", moving.tp, timeout.as_secs())
-        }
-        false => format!(
+    let text = if awaited.is_empty() {
+        format!("{}: reassignment still in progress after {} s", moving.tp, timeout.as_secs())
+    } else {
+        format!(
             "{}: broker {} has not joined the ISR after {} s",
             moving.tp,
             list_of(awaited),
             timeout.as_secs()
-        ),
+        )
     };
     Failure::failed("not_done", text)
         .hint(format!("{STILL_RUNNING_HINT}; use --timeout to wait longer"))
-}
-
-fn object(change: &ReplicaChange) -> Value {
-    let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.get()).collect::<Vec<_>>();
-    json!({ "topic": change.tp.topic.as_str(), "partition": change.tp.partition.get(), "from": ids(&change.from), "to": ids(&change.to) })
-}
-
-fn add_row(report: &mut OldReport, change: &ReplicaChange, result: &str) {
-    let row = vec![
-        change.tp.topic.to_string(),
-        change.tp.partition.to_string(),
-        list_of(&change.from),
-        list_of(&change.to),
-        result.to_owned(),
-    ];
-    let mut object = object(change);
-    object["result"] = json!(result);
-    report.add(row, object);
 }

@@ -50,17 +50,16 @@ impl TopicSelector {
         topics: &[TopicInfo],
         wanted: Option<&Partitions>,
     ) -> Vec<Missing> {
-        let by_name = matches!(self, TopicSelector::Names(_));
-        let indexes = wanted
-            .into_iter()
-            .flatten()
-            .filter(|_| by_name)
-            .filter_map(|number| PartitionIndex::new(*number));
+        if !matches!(self, TopicSelector::Names(_)) {
+            return Vec::new();
+        }
+        let indexes =
+            wanted.into_iter().flatten().filter_map(|number| PartitionIndex::new(*number));
         let missing = |(topic, partition): (&TopicInfo, PartitionIndex)| {
-            let tp = topic
-                .partition(partition)
-                .is_none()
-                .then(|| TopicPartition { topic: topic.name.clone(), partition })?;
+            if topic.partition(partition).is_some() {
+                return None;
+            }
+            let tp = TopicPartition { topic: topic.name.clone(), partition };
             let name = tp.to_string();
             let error =
                 ClientError::UnknownPartition { tp, partitions_count: topic.partitions.len() };
@@ -173,7 +172,9 @@ pub fn check_patterns(
         }
         out.warn(missing.failure.message);
     }
-    unmatched(cluster, patterns, false).for_each(|missing| out.warn(missing.failure.message));
+    for missing in unmatched(cluster, patterns, false) {
+        out.warn(missing.failure.message);
+    }
     Ok(())
 }
 

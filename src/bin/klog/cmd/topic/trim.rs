@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 
 use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::format::time::now_ms;
+use klog::toolkit::offsets::Watermarks;
 use klog::toolkit::topic_config::policy_of;
 use klog::types::{Offset, TopicPartition};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, count_of};
+use crate::output::keys::PartitionKey;
+use crate::output::report::{Report, Row, count_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -28,6 +30,36 @@ struct TrimArgs {
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
+
+#[derive(Serialize)]
+struct TrimRow {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    start: i64,
+    deleted: i64,
+}
+
+impl TrimRow {
+    fn new(tp: &TopicPartition, start: Offset, deleted: i64) -> Self {
+        TrimRow { tp: PartitionKey::of(tp), start: start.get(), deleted }
+    }
+}
+
+impl Row for TrimRow {
+    const HEADERS: &'static [&'static str] = &["topic", "partition", "start", "deleted"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.tp.topic.clone(),
+            self.tp.partition.to_string(),
+            self.start.to_string(),
+            self.deleted.to_string(),
+        ]
+    }
+}
+
+/// The new start offset of each partition.
+type Targets = Vec<(TopicPartition, Offset)>;
 
 pub fn command() -> Subcommand {
     Subcommand::new("trim", "Delete the records before an offset or time", run)
@@ -63,58 +95,20 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let policy = cleanup_policy(&session, topic);
     reject_compacted(&policy, topic)?;
+
     let mut watermarks = session.watermarks(&tps)?;
     let mut targets = session.resolve_offsets(position, &watermarks)?;
-    let mut report = OldReport::new(out, "partitions", &["topic", "partition", "start", "deleted"]);
+    let mut report = Report::new(out, "partitions");
     if let OffsetExpr::At(offset) = position {
-        // An offset past the end is probably a typo, and deletion is irreversible.
-        targets.retain(|(tp, _)| {
-            let is_beyond =
-                |(start, end): &(Offset, Offset)| start < end && end.get().unsigned_abs() < offset;
-            let Some((_, end)) = watermarks.of(tp).filter(is_beyond) else { return true };
-            let failure = Failure::failed(
-                "OFFSET_OUT_OF_RANGE",
-                format!("offset {offset} is past the end of {tp} (end offset {end})"),
-            );
-            let hint = "use -o end to delete all records, or select partitions with -p";
-            report.fail(partition_json(tp), failure.hint(hint));
-            false
-        });
+        targets = reject_past_end(targets, offset, &watermarks, &mut report);
     }
     if matches!(position, OffsetExpr::Time(_))
         && targets.iter().any(|(tp, to)| watermarks.of(tp).is_some_and(|(start, _)| start < *to))
     {
-        // The lookup also skips records without a timestamp, and those may be recent.
-        let first_timed =
-            BTreeMap::from_iter(session.resolve_offsets(OffsetExpr::Time(0), &watermarks)?);
-        targets.retain_mut(|(tp, to)| {
-            let Some((start, end)) = watermarks
-                .of(tp)
-                .filter(|(start, _)| start < to && first_timed.get(tp) == Some(to))
-            else {
-                return true;
-            };
-            // The first record with a timestamp may be the transaction marker of those records.
-            if *to < end {
-                // In a compacted topic, there may be no records before that offset.
-                if !policy.contains("compact") {
-                    out.warn(format!(
-                        "not trimming {tp}: no record before offset {to} has a timestamp"
-                    ));
-                }
-                *to = start;
-                return true;
-            }
-            let failure = Failure::failed(
-                "no_timestamps",
-                format!("cannot trim {tp} by time: its records have no timestamps"),
-            );
-            report.fail(partition_json(tp), failure.hint("pass an offset to -o instead"));
-            false
-        });
+        targets = keep_untimed_records(&session, targets, &watermarks, &policy, &mut report)?;
     }
     for (tp, error) in std::mem::take(&mut watermarks.failed) {
-        report.fail(partition_json(&tp), error);
+        report.fail(PartitionKey::of(&tp), error);
     }
 
     let deleted = |tp: &TopicPartition, to: Offset| {
@@ -123,13 +117,14 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     let total: i64 = targets.iter().map(|(tp, to)| deleted(tp, *to)).sum();
     if args.confirm.dry_run {
         for (tp, to) in &targets {
-            add_row(&mut report, tp, *to, deleted(tp, *to));
+            report.add(TrimRow::new(tp, *to, deleted(tp, *to)));
         }
         return report.finish();
     }
     if targets.is_empty() {
         return report.finish();
     }
+
     let records = count_of(total.unsigned_abs(), "record");
     let partitions = count_of(targets.len() as u64, "partition");
     session.confirm_for_topics(
@@ -137,20 +132,83 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
         args.confirm.yes || total == 0,
         &[topic].into(),
     )?;
+
     let request: Vec<(TopicPartition, Option<Offset>)> =
         targets.into_iter().map(|(tp, to)| (tp, Some(to))).collect();
     for (tp, outcome) in session.block_on(session.client.admin().delete_records(&request))? {
         match outcome {
-            Ok(start) => add_row(&mut report, &tp, start, deleted(&tp, start)),
-            Err(error) => report.fail(partition_json(&tp), error),
+            Ok(start) => report.add(TrimRow::new(&tp, start, deleted(&tp, start))),
+            Err(error) => report.fail(PartitionKey::of(&tp), error),
         }
     }
     report.finish()
 }
 
+/// Reports and removes the partitions that end before `offset`. Such an offset is probably a typo,
+/// and deletion is irreversible.
+fn reject_past_end(
+    targets: Targets,
+    offset: u64,
+    watermarks: &Watermarks,
+    report: &mut Report<TrimRow>,
+) -> Targets {
+    let mut valid = Vec::new();
+    for (tp, to) in targets {
+        match watermarks.of(&tp) {
+            Some((start, end)) if start < end && end.get().unsigned_abs() < offset => {
+                let message = format!("offset {offset} is past the end of {tp} (end offset {end})");
+                let hint = "use -o end to delete all records, or select partitions with -p";
+                let failure = Failure::failed("OFFSET_OUT_OF_RANGE", message).hint(hint);
+                report.fail(PartitionKey::of(&tp), failure);
+            }
+            Some(_) | None => valid.push((tp, to)),
+        }
+    }
+    valid
+}
+
+/// Adjusts the targets of a trim by time that would delete only records without a timestamp. The
+/// lookup skips those records, but they may be recent.
+fn keep_untimed_records(
+    session: &Session,
+    targets: Targets,
+    watermarks: &Watermarks,
+    policy: &str,
+    report: &mut Report<TrimRow>,
+) -> anyhow::Result<Targets> {
+    let first_timed =
+        BTreeMap::from_iter(session.resolve_offsets(OffsetExpr::Time(0), watermarks)?);
+    let mut adjusted = Vec::new();
+    for (tp, to) in targets {
+        let deletes_only_untimed =
+            |(start, _): &(Offset, Offset)| *start < to && first_timed.get(&tp) == Some(&to);
+        let Some((start, end)) = watermarks.of(&tp).filter(deletes_only_untimed) else {
+            adjusted.push((tp, to));
+            continue;
+        };
+
+        // The first record with a timestamp may be the transaction marker of those records.
+        if to < end {
+            // In a compacted topic, there may be no records before that offset.
+            if !policy.contains("compact") {
+                let message =
+                    format!("not trimming {tp}: no record before offset {to} has a timestamp");
+                session.out.warn(message);
+            }
+            adjusted.push((tp, start));
+        } else {
+            let message = format!("cannot trim {tp} by time: its records have no timestamps");
+            let failure = Failure::failed("no_timestamps", message);
+            report.fail(PartitionKey::of(&tp), failure.hint("pass an offset to -o instead"));
+        }
+    }
+    Ok(adjusted)
+}
+
 /// Returns an empty string if the configs cannot be read.
 fn cleanup_policy(session: &Session, topic: &str) -> String {
-    policy_of(&session.topic_configs(topic).unwrap_or_default()).to_owned()
+    let configs = session.topic_configs(topic).unwrap_or_default();
+    policy_of(&configs).to_owned()
 }
 
 /// The broker also rejects this, but without a reason, and not in a dry run.
@@ -166,18 +224,4 @@ fn reject_compacted(policy: &str, topic: &str) -> Result<(), Failure> {
         "run 'klog topic config set {topic} cleanup.policy=compact,delete' first; this also \
          enables retention"
     )))
-}
-
-fn partition_json(tp: &TopicPartition) -> Value {
-    json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() })
-}
-
-fn add_row(report: &mut OldReport, tp: &TopicPartition, start: Offset, deleted: i64) {
-    let row = vec![
-        tp.topic.to_string(),
-        tp.partition.to_string(),
-        start.to_string(),
-        deleted.to_string(),
-    ];
-    report.add(row, json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "start": start.get(), "deleted": deleted }));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use klog::client::{ClientError, Isolation};
 use klog::toolkit::wait::{Missing, TopicWait};
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args;
 use crate::command::{Resource, Subcommand};
@@ -57,6 +57,12 @@ impl TimeoutArgs {
     }
 }
 
+#[derive(Serialize)]
+struct WaitResult<'a> {
+    topic: &'a str,
+    records: u64,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("wait", "Wait until a topic has a number of records", run)
         .details(
@@ -79,7 +85,7 @@ fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     let missing = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
     args.timeout.check(&format!("topic '{}'", args.topic), missing)?;
     if ctx.out.json {
-        ctx.out.print_json(&json!({ "topic": args.topic, "records": wait.count }))?;
+        ctx.out.print_json(&WaitResult { topic: &args.topic, records: wait.count })?;
     }
     ctx.out.info(format!("topic '{}' has at least {}", args.topic, count_of(wait.count, "record")));
     Ok(())

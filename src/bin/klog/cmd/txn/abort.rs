@@ -3,7 +3,7 @@
 
 use klog::client::{ActiveProducer, ClientError, TransactionInfo};
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
-use serde_json::json;
+use serde::Serialize;
 
 use super::hanging::{CoordinatorState, HIDDEN_IDS, has_hidden_ids, still_open};
 use crate::args::{self, ConfirmArgs};
@@ -12,7 +12,8 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::hints::ASK_ADMIN;
 use crate::error::hints::shell_quote;
-use crate::output::report::OldReport;
+use crate::output::keys::{PartitionKey, TransactionKey};
+use crate::output::report::{Report, Row};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -30,6 +31,86 @@ struct AbortArgs {
     offset: Option<i64>,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct AbortRow {
+    transactional_id: String,
+    aborted: bool,
+    /// The state before the command.
+    found: String,
+    #[serde(skip)]
+    result: &'static str,
+}
+
+impl AbortRow {
+    fn planned(open: &TransactionInfo) -> Self {
+        AbortRow { aborted: false, result: "would be aborted", ..AbortRow::finished(open) }
+    }
+
+    /// The result for a transaction that was found in this state. An open one has been aborted.
+    fn finished(found: &TransactionInfo) -> Self {
+        let result = match found.state.as_str() {
+            _ if found.is_open() => "aborted",
+            _ if found.is_ended() => "nothing was open",
+            "PrepareCommit" => "is being committed",
+            _ => "is being aborted",
+        };
+        AbortRow {
+            transactional_id: found.id.clone(),
+            aborted: found.is_open(),
+            found: found.state.clone(),
+            result,
+        }
+    }
+}
+
+impl Row for AbortRow {
+    const HEADERS: &'static [&'static str] = &["transactional id", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.transactional_id.clone(), self.result.to_owned()]
+    }
+}
+
+#[derive(Serialize)]
+struct HangingRow {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    producer_id: i64,
+    open_from: i64,
+    aborted: bool,
+}
+
+impl HangingRow {
+    fn planned(tp: &TopicPartition, producer: &ActiveProducer, open_from: Offset) -> Self {
+        HangingRow {
+            tp: PartitionKey::of(tp),
+            producer_id: producer.id.get(),
+            open_from: open_from.get(),
+            aborted: false,
+        }
+    }
+
+    fn aborted(tp: &TopicPartition, producer: &ActiveProducer, open_from: Offset) -> Self {
+        HangingRow { aborted: true, ..HangingRow::planned(tp, producer, open_from) }
+    }
+}
+
+impl Row for HangingRow {
+    const HEADERS: &'static [&'static str] =
+        &["topic", "partition", "producer", "open from", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        let result = if self.aborted { "aborted" } else { "would be aborted" };
+        vec![
+            self.tp.topic.clone(),
+            self.tp.partition.to_string(),
+            self.producer_id.to_string(),
+            self.open_from.to_string(),
+            result.to_owned(),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -78,21 +159,19 @@ fn abort_ids(ids: &[String], flags: ConfirmArgs, ctx: &Context) -> anyhow::Resul
     // A former coordinator would not know about newer transactions.
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
-    let mut report = OldReport::new(ctx.out, "transactions", &["transactional id", "result"]);
+    let mut report = Report::new(ctx.out, "transactions");
     let mut open = Vec::new();
     for (id, info) in session.block_on(admin.describe_transactions(ids))? {
         match info {
             Ok(info) if info.is_open() => open.push(info),
-            Ok(info) => add_row(&mut report, &info),
-            Err(error) => report.fail(json!({ "transactional_id": id }), error),
+            Ok(info) => report.add(AbortRow::finished(&info)),
+            Err(error) => report.fail(TransactionKey { transactional_id: &id }, error),
         }
     }
+
     if flags.dry_run {
-        for TransactionInfo { id, state, .. } in &open {
-            report.add(
-                vec![id.clone(), "would be aborted".into()],
-                json!({ "transactional_id": id, "aborted": false, "found": state }),
-            );
+        for info in &open {
+            report.add(AbortRow::planned(info));
         }
     } else if !open.is_empty() {
         let names = open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", ");
@@ -101,27 +180,14 @@ fn abort_ids(ids: &[String], flags: ConfirmArgs, ctx: &Context) -> anyhow::Resul
             &format!("Abort the open transactions of {names} and fence their producers?"),
             yes,
         )?;
-        for info @ TransactionInfo { id, .. } in &open {
+        for info in &open {
             match abort(&session, info, yes) {
-                Ok(found) => add_row(&mut report, &found),
-                Err(error) => report.fail(json!({ "transactional_id": id }), error),
+                Ok(found) => report.add(AbortRow::finished(&found)),
+                Err(error) => report.fail(TransactionKey { transactional_id: &info.id }, error),
             }
         }
     }
     report.finish()
-}
-
-/// Adds the result for a transaction that was found in this state. An open one has been aborted.
-fn add_row(report: &mut OldReport, found: &TransactionInfo) {
-    let result = match found.state.as_str() {
-        _ if found.is_open() => "aborted",
-        _ if found.is_ended() => "nothing was open",
-        "PrepareCommit" => "is being committed",
-        _ => "is being aborted",
-    };
-    let object =
-        json!({ "transactional_id": found.id, "aborted": found.is_open(), "found": found.state });
-    report.add(vec![found.id.clone(), result.to_owned()], object);
 }
 
 /// Aborts the open transaction of an id, and returns the state that it was in. Unless `any` is set,
@@ -182,10 +248,10 @@ fn abort_hanging(
             ))
             .into());
     };
+
     let open: (TopicPartition, ActiveProducer) = (tp.clone(), producer);
-    if let Some(id) =
-        CoordinatorState::read(&session, std::slice::from_ref(&open))?.owner(tp, &producer)
-    {
+    let coordinators = CoordinatorState::read(&session, std::slice::from_ref(&open))?;
+    if let Some(id) = coordinators.owner(tp, &producer) {
         let failure = Failure::failed(
             "not_hanging",
             format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"),
@@ -205,28 +271,11 @@ fn abort_hanging(
             .hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'"))
             .into());
     }
-    let mut report = OldReport::new(
-        ctx.out,
-        "transactions",
-        &["topic", "partition", "producer", "open from", "result"],
-    );
-    let row = |result: &str| {
-        vec![
-            tp.topic.to_string(),
-            tp.partition.to_string(),
-            producer.id.to_string(),
-            offset.to_string(),
-            result.to_owned(),
-        ]
-    };
-    let object = |aborted: bool| {
-        json!({
-            "topic": tp.topic.as_str(), "partition": tp.partition.get(), "producer_id": producer.id.get(), "open_from": offset.get(),
-            "aborted": aborted,
-        })
-    };
+
+    let mut report = Report::new(ctx.out, "transactions");
+
     if flags.dry_run {
-        report.add(row("would be aborted"), object(false));
+        report.add(HangingRow::planned(tp, &producer, offset));
         return report.finish();
     }
     session.confirm(
@@ -236,11 +285,12 @@ fn abort_hanging(
         ),
         flags.yes,
     )?;
+
     // Check again, because the marker would also abort the producer's next transaction.
     if still_open(&session, vec![open])?.is_empty() {
         return Err(already_ended(&format!("the transaction at offset {offset} of {tp}")).into());
     }
     session.block_on(admin.abort_in_partition(tp, &producer))?;
-    report.add(row("aborted"), object(true));
+    report.add(HangingRow::aborted(tp, &producer, offset));
     report.finish()
 }

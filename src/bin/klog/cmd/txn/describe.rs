@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use klog::client::{TransactionFilter, TransactionInfo};
 use klog::toolkit::format::time::now_ms;
-use serde_json::json;
+use serde::Serialize;
 
 use super::list::{find, id_patterns};
 use crate::args;
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::output::report::{OldReport, list_of, or_dash};
+use crate::output::keys::{PartitionKey, TransactionKey};
+use crate::output::report::{Report, Row, list_of, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -23,6 +24,65 @@ struct DescribeArgs {
     /// Each must match a whole name.
     #[arg(short, long)]
     regex: bool,
+}
+
+#[derive(Serialize)]
+struct TransactionRow {
+    transactional_id: String,
+    state: String,
+    producer_id: Option<i64>,
+    producer_epoch: Option<i16>,
+    coordinator: i32,
+    timeout_ms: u64,
+    started: Option<i64>,
+    open_ms: Option<u64>,
+    partitions: Vec<PartitionKey>,
+    #[serde(skip)]
+    partition_names: String,
+}
+
+impl TransactionRow {
+    fn of(info: &TransactionInfo) -> Self {
+        let (producer, epoch) = info.producer.unzip();
+        TransactionRow {
+            transactional_id: info.id.clone(),
+            state: info.state.clone(),
+            producer_id: producer.map(|id| id.get()),
+            producer_epoch: epoch.map(|epoch| epoch.get()),
+            coordinator: info.coordinator.get(),
+            timeout_ms: info.timeout.as_millis() as u64,
+            started: info.started.map(|at| at.0),
+            open_ms: open_for(info).map(|open| open.as_millis() as u64),
+            partitions: info.partitions.iter().map(PartitionKey::of).collect(),
+            partition_names: list_of(&info.partitions),
+        }
+    }
+}
+
+impl Row for TransactionRow {
+    const HEADERS: &'static [&'static str] = &[
+        "transactional id",
+        "state",
+        "producer",
+        "epoch",
+        "coordinator",
+        "timeout",
+        "open for",
+        "partitions",
+    ];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.transactional_id.clone(),
+            self.state.clone(),
+            or_dash(self.producer_id),
+            or_dash(self.producer_epoch),
+            self.coordinator.to_string(),
+            format_duration(Duration::from_millis(self.timeout_ms)),
+            or_dash(self.open_ms.map(Duration::from_millis).map(format_duration)),
+            self.partition_names.clone(),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -41,58 +101,26 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         None => (args::unique(&args.id).into_iter().map(str::to_owned).collect(), Vec::new()),
     };
-    const HEADERS: &[&str] = &[
-        "transactional id",
-        "state",
-        "producer",
-        "epoch",
-        "coordinator",
-        "timeout",
-        "open for",
-        "partitions",
-    ];
-    let mut report = OldReport::new(out, "transactions", HEADERS);
+
+    let mut report = Report::new(out, "transactions");
     for (id, info) in session.block_on(session.client.admin().describe_transactions(&ids))? {
-        let info = match info {
-            Ok(info) => info,
-            Err(error) => {
-                report.fail(json!({ "transactional_id": id }), error);
-                continue;
-            }
-        };
-        let open = open_for(&info);
-        let (producer, epoch) = info.producer.unzip();
-        let row = vec![
-            id,
-            info.state.clone(),
-            or_dash(producer),
-            or_dash(epoch),
-            info.coordinator.to_string(),
-            format_duration(info.timeout),
-            or_dash(open.map(format_duration)),
-            list_of(&info.partitions),
-        ];
-        let partitions = info
-            .partitions
-            .iter()
-            .map(|tp| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }));
-        let object = json!({
-            "transactional_id": info.id, "state": info.state, "producer_id": producer.map(|id| id.get()),
-            "producer_epoch": epoch.map(|epoch| epoch.get()), "coordinator": info.coordinator.get(),
-            "timeout_ms": info.timeout.as_millis() as u64, "started": info.started.map(|at| at.0),
-            "open_ms": open.map(|open| open.as_millis() as u64), "partitions": partitions.collect::<Vec<_>>(),
-        });
-        report.add(row, object);
+        match info {
+            Ok(info) => report.add(TransactionRow::of(&info)),
+            Err(error) => report.fail(TransactionKey { transactional_id: &id }, error),
+        }
     }
     for missing in missing {
-        report.fail(json!({ "transactional_id": missing.name }), missing.failure);
+        report.fail(TransactionKey { transactional_id: &missing.name }, missing.failure);
     }
     report.finish()
 }
 
 /// Returns how long the transaction has been open, or `None` if it has completed.
 fn open_for(info: &TransactionInfo) -> Option<Duration> {
-    let started = info.started.filter(|_| !info.is_ended())?;
+    if info.is_ended() {
+        return None;
+    }
+    let started = info.started?;
     Some(Duration::from_millis(u64::try_from(now_ms() - started.0).unwrap_or_default()))
 }
 

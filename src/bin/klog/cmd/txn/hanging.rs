@@ -10,17 +10,17 @@ use klog::client::{
 };
 use klog::toolkit::format::time::now_ms;
 use klog::types::{ProducerId, TopicPartition};
-use serde_json::json;
 
-use super::producers::{HEADERS, finish, object, row, select_partitions};
+use super::producers::{ProducerRow, finish, select_partitions};
 use crate::args::{self, Partitions};
 use crate::cmd::topic::TopicSelector;
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::output::report::OldReport;
+use crate::output::keys::PartitionKey;
+use crate::output::report::Report;
 use crate::session::Session;
 
-/// The message for when [`some_are_hidden`] is true.
+/// The message for when [`has_hidden_ids`] is true.
 pub const HIDDEN_IDS: &str = "not authorized to describe all transactional ids";
 
 /// A producer with an open transaction in a partition.
@@ -63,7 +63,8 @@ fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     session.prefer_current();
     let (tps, missing) = select_partitions(&session, &selector, args.partitions.as_ref())?;
-    let mut report = OldReport::new(out, "hanging", HEADERS);
+
+    let mut report = Report::new(out, "hanging");
     let cutoff =
         now_ms().saturating_sub(i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX));
     let mut open: Vec<OpenTransaction> = Vec::new();
@@ -75,19 +76,19 @@ fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
                     .filter(|p| is_idle(p, cutoff))
                     .map(|producer| (tp.clone(), producer)),
             ),
-            Err(error) => report.fail(
-                json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }),
-                error,
-            ),
+            Err(error) => report.fail(PartitionKey::of(&tp), error),
         }
     }
+
     let state = CoordinatorState::read(&session, &open)?;
     open.retain(|(tp, producer)| state.owner(tp, producer).is_none());
     let hanging = still_open(&session, open)?;
     if !hanging.is_empty() && has_hidden_ids(&session)? {
         out.warn(format!("{HIDDEN_IDS}: these may be healthy transactions of other users"));
     }
-    hanging.iter().for_each(|(tp, producer)| report.add(row(tp, producer), object(tp, producer)));
+    for (tp, producer) in &hanging {
+        report.add(ProducerRow::new(tp, producer));
+    }
     finish(report, missing)?;
     if hanging.is_empty() {
         out.info("no hanging transactions");
@@ -126,6 +127,7 @@ pub fn has_hidden_ids(session: &Session) -> Result<bool, ClientError> {
         Err(error) if !error.is_retriable() => Vec::new(),
         Err(error) => return Err(error),
     };
+
     let random = format!("{:016x}", fastrand::u64(..));
     let named = acls.into_iter().filter(|acl| acl.kind == ResourceKind::TransactionalId).map(
         |acl| match acl.pattern {
@@ -162,6 +164,7 @@ impl CoordinatorState {
         if producer_ids.is_empty() {
             return Ok(CoordinatorState { transactions: BTreeMap::new() });
         }
+
         let filter = TransactionFilter {
             producer_ids: producer_ids.into_iter().collect(),
             ..TransactionFilter::default()
@@ -171,11 +174,14 @@ impl CoordinatorState {
         if let Some((_, error)) = errors.pop_first() {
             return Err(error);
         }
+
         let ids: Vec<String> = listed.into_iter().map(|listing| listing.id).collect();
         let mut transactions = BTreeMap::new();
         for (_, info) in session.block_on(admin.describe_transactions(&ids))? {
             let info = info?;
-            transactions.extend(info.producer.map(|(id, _)| (id, info)));
+            if let Some((id, _)) = info.producer {
+                transactions.insert(id, info);
+            }
         }
         Ok(CoordinatorState { transactions })
     }

@@ -5,14 +5,15 @@ use std::time::Duration;
 use klog::client::{TransactionFilter, TransactionListing};
 use klog::types::ProducerId;
 use regex::Regex;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{self, InvalidValue};
 use crate::cmd::topic::Missing;
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::OldReport;
+use crate::output::keys::TransactionKey;
+use crate::output::report::{Report, Row};
 use crate::session::Session;
 
 const STATES: [&str; 8] = [
@@ -46,6 +47,39 @@ struct ListArgs {
     longer_than: Option<Duration>,
 }
 
+#[derive(Serialize)]
+struct ListingRow {
+    transactional_id: String,
+    state: String,
+    producer_id: i64,
+    coordinator: i32,
+}
+
+impl ListingRow {
+    fn of(listing: TransactionListing) -> Self {
+        ListingRow {
+            transactional_id: listing.id,
+            state: listing.state,
+            producer_id: listing.producer_id,
+            coordinator: listing.coordinator.get(),
+        }
+    }
+}
+
+impl Row for ListingRow {
+    const HEADERS: &'static [&'static str] =
+        &["transactional id", "state", "producer", "coordinator"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.transactional_id.clone(),
+            self.state.clone(),
+            self.producer_id.to_string(),
+            self.coordinator.to_string(),
+        ]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("list", "List transactional IDs and their transaction state", run)
         .examples(&[("klog txn list --state Ongoing", "List open transactions")])
@@ -68,28 +102,12 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let session = Session::open(ctx)?;
     let (found, missing) = find(&session, &patterns, &filter)?;
-    let mut report = OldReport::new(
-        out,
-        "transactions",
-        &["transactional id", "state", "producer", "coordinator"],
-    );
+    let mut report = Report::new(out, "transactions");
     for listing in found {
-        let object = json!({
-            "transactional_id": listing.id, "state": listing.state, "producer_id": listing.producer_id,
-            "coordinator": listing.coordinator.get(),
-        });
-        report.add(
-            vec![
-                listing.id,
-                listing.state,
-                listing.producer_id.to_string(),
-                listing.coordinator.to_string(),
-            ],
-            object,
-        );
+        report.add(ListingRow::of(listing));
     }
     for missing in missing {
-        report.fail(json!({ "transactional_id": missing.name }), missing.failure);
+        report.fail(TransactionKey { transactional_id: &missing.name }, missing.failure);
     }
     report.finish()
 }

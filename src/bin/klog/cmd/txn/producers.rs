@@ -3,17 +3,15 @@
 use klog::client::ActiveProducer;
 use klog::toolkit::format::time::format_time;
 use klog::types::TopicPartition;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args::{self, Partitions};
 use crate::cmd::topic::{Missing, TopicSelector};
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::keys::{PartitionKey, TopicKey};
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
-
-pub const HEADERS: &[&str] =
-    &["topic", "partition", "producer", "epoch", "sequence", "last written", "open from"];
 
 #[derive(clap::Args)]
 struct ProducersArgs {
@@ -30,6 +28,50 @@ struct ProducersArgs {
     partitions: Option<Partitions>,
 }
 
+/// A producer's state in one partition.
+#[derive(Serialize)]
+pub struct ProducerRow {
+    #[serde(flatten)]
+    tp: PartitionKey,
+    producer_id: i64,
+    producer_epoch: i16,
+    last_sequence: Option<i32>,
+    last_written: Option<i64>,
+    coordinator_epoch: Option<i32>,
+    open_from: Option<i64>,
+}
+
+impl ProducerRow {
+    pub fn new(tp: &TopicPartition, producer: &ActiveProducer) -> Self {
+        ProducerRow {
+            tp: PartitionKey::of(tp),
+            producer_id: producer.id.get(),
+            producer_epoch: producer.epoch.get(),
+            last_sequence: producer.last_sequence,
+            last_written: producer.last_written.map(|at| at.0),
+            coordinator_epoch: producer.coordinator_epoch,
+            open_from: producer.open_from.map(|offset| offset.get()),
+        }
+    }
+}
+
+impl Row for ProducerRow {
+    const HEADERS: &'static [&'static str] =
+        &["topic", "partition", "producer", "epoch", "sequence", "last written", "open from"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.tp.topic.clone(),
+            self.tp.partition.to_string(),
+            self.producer_id.to_string(),
+            self.producer_epoch.to_string(),
+            or_dash(self.last_sequence),
+            or_dash(self.last_written.map(format_time)),
+            or_dash(self.open_from),
+        ]
+    }
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("producers", "Show the idempotent producer state of partitions", run)
         .details(
@@ -42,16 +84,15 @@ fn run(args: ProducersArgs, ctx: &Context) -> anyhow::Result<()> {
     let selector = TopicSelector::new(&args.topic, args.regex)?;
     let session = Session::open(ctx)?;
     let (tps, missing) = select_partitions(&session, &selector, args.partitions.as_ref())?;
-    let mut report = OldReport::new(ctx.out, "producers", HEADERS);
+    let mut report = Report::new(ctx.out, "producers");
     for (tp, producers) in session.block_on(session.client.admin().describe_producers(&tps))? {
         match producers {
-            Ok(producers) => producers
-                .iter()
-                .for_each(|producer| report.add(row(&tp, producer), object(&tp, producer))),
-            Err(error) => report.fail(
-                json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }),
-                error,
-            ),
+            Ok(producers) => {
+                for producer in &producers {
+                    report.add(ProducerRow::new(&tp, producer));
+                }
+            }
+            Err(error) => report.fail(PartitionKey::of(&tp), error),
         }
     }
     finish(report, missing)
@@ -77,30 +118,9 @@ pub fn select_partitions(
     Ok((tps, missing))
 }
 
-pub fn row(tp: &TopicPartition, producer: &ActiveProducer) -> Vec<String> {
-    vec![
-        tp.topic.to_string(),
-        tp.partition.to_string(),
-        producer.id.to_string(),
-        producer.epoch.to_string(),
-        or_dash(producer.last_sequence),
-        or_dash(producer.last_written.map(|at| format_time(at.0))),
-        or_dash(producer.open_from),
-    ]
-}
-
-pub fn object(tp: &TopicPartition, producer: &ActiveProducer) -> Value {
-    json!({
-        "topic": tp.topic.as_str(), "partition": tp.partition.get(), "producer_id": producer.id.get(),
-        "producer_epoch": producer.epoch.get(), "last_sequence": producer.last_sequence,
-        "last_written": producer.last_written.map(|at| at.0), "coordinator_epoch": producer.coordinator_epoch,
-        "open_from": producer.open_from.map(|offset| offset.get()),
-    })
-}
-
-pub fn finish(mut report: OldReport, missing: Vec<Missing>) -> anyhow::Result<()> {
+pub fn finish(mut report: Report<ProducerRow>, missing: Vec<Missing>) -> anyhow::Result<()> {
     for missing in missing {
-        report.fail(json!({ "topic": missing.name }), missing.failure);
+        report.fail(TopicKey { topic: &missing.name }, missing.failure);
     }
     report.finish()
 }
