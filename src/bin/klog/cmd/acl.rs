@@ -8,16 +8,14 @@ use klog::client::{
 use klog::toolkit::acls::{
     ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
 };
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, count_of};
+use crate::output::report::{Report, Row, count_of};
 use crate::session::Session;
-
-const HEADERS: &[&str] = &["user", "permission", "operation", "resource", "name", "from"];
 
 #[derive(clap::Args)]
 struct FilterArgs {
@@ -78,6 +76,66 @@ struct RemoveArgs {
     /// Show the matching ACLs without removing them
     #[arg(long)]
     dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct AclRow {
+    principal: String,
+    permission: &'static str,
+    operation: &'static str,
+    resource: &'static str,
+    name: String,
+    pattern: &'static str,
+    host: String,
+    #[serde(skip)]
+    user: String,
+    /// The name with its pattern, as flags spell it.
+    #[serde(skip)]
+    display_name: String,
+}
+
+impl AclRow {
+    fn of(acl: &Acl) -> Self {
+        let AclEntry { principal, host, operation, permission } = &acl.rule;
+        AclRow {
+            principal: principal.clone(),
+            permission: permission.name(),
+            operation: operation.name(),
+            resource: acl.kind.name(),
+            name: acl.name.clone(),
+            pattern: acl.pattern.name(),
+            host: host.clone(),
+            user: user_of(acl).to_owned(),
+            display_name: display_name(acl),
+        }
+    }
+}
+
+impl Row for AclRow {
+    const HEADERS: &'static [&'static str] =
+        &["user", "permission", "operation", "resource", "name", "from"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.user.clone(),
+            self.permission.to_owned(),
+            self.operation.to_owned(),
+            self.resource.to_owned(),
+            self.display_name.clone(),
+            self.host.clone(),
+        ]
+    }
+}
+
+#[derive(Serialize)]
+struct PrincipalKey<'a> {
+    principal: &'a str,
+}
+
+#[derive(Serialize)]
+struct ResourceKey<'a> {
+    resource: &'static str,
+    name: &'a str,
 }
 
 pub fn command() -> Subcommand {
@@ -163,10 +221,13 @@ fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
         (users.is_empty() || all_users || users.iter().any(|user| is_for(acl, user)))
             && (resources.is_empty() || resources.iter().any(covers))
     };
+
     let session = Session::open(ctx)?;
     let acls = session.block_on(session.client.admin().describe_acls())?;
-    let mut report = OldReport::new(out, "acls", HEADERS);
-    acls.iter().filter(|acl| is_relevant(acl)).for_each(|acl| add_row(&mut report, acl));
+    let mut report = Report::new(out, "acls");
+    for acl in acls.iter().filter(|acl| is_relevant(acl)) {
+        report.add(AclRow::of(acl));
+    }
     report.finish()
 }
 
@@ -186,22 +247,25 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
             .hint("use --topic, --group, --txn-id or --cluster")
             .into());
     }
+
     let permission = if args.deny { Permission::Deny } else { Permission::Allow };
     let acls =
         combine(&users, &resources, operations, args.from.as_deref().unwrap_or(ANY), permission)?;
-    let mut report = OldReport::new(out, "acls", HEADERS);
+    let mut report = Report::new(out, "acls");
     let session = Session::open(ctx)?;
     if args.dry_run {
         // CreateAcls has no validate-only mode. DescribeAcls at least fails if there is no
         // authorizer, or the user cannot describe ACLs.
         session.block_on(session.client.admin().describe_acls())?;
-        acls.iter().for_each(|acl| add_row(&mut report, acl));
+        for acl in &acls {
+            report.add(AclRow::of(acl));
+        }
         return report.finish();
     }
     for (acl, added) in session.block_on(session.client.admin().create_acls(&acls))? {
         match added {
-            Ok(()) => add_row(&mut report, &acl),
-            Err(error) => report.fail(object(&acl), error),
+            Ok(()) => report.add(AclRow::of(&acl)),
+            Err(error) => report.fail(AclRow::of(&acl), error),
         }
     }
     report.finish()
@@ -228,42 +292,50 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
             && host.is_none_or(|host| host == acl.rule.host)
             && (!only_deny || acl.rule.permission == Permission::Deny)
     };
+
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
-    let acls: Vec<Acl> =
-        session.block_on(admin.describe_acls())?.into_iter().filter(is_match).collect();
+    let mut acls = session.block_on(admin.describe_acls())?;
+    acls.retain(is_match);
     if acls.is_empty() {
         let failure = Failure::failed("unknown_acl", "no matching ACL");
         return Err(failure.hint("list ACLs with 'klog acl list'").into());
     }
-    let mut report = OldReport::new(out, "acls", HEADERS);
+
+    let mut report = Report::new(out, "acls");
     // Report each name without a match. Otherwise a typo in one of several names would silently
     // leave its ACLs in place.
     let unknown =
         |what: String| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
     for user in users.iter().filter(|user| !acls.iter().any(|acl| is_for(acl, user))) {
-        report.fail(json!({ "principal": user }), unknown(user.clone()));
+        report.fail(PrincipalKey { principal: user }, unknown(user.clone()));
     }
     for (kind, name) in
         resources.iter().filter(|resource| !acls.iter().any(|acl| has_resource(acl, resource)))
     {
         report.fail(
-            json!({ "resource": kind.name(), "name": name }),
+            ResourceKey { resource: kind.name(), name },
             unknown(format!("{} '{name}'", kind.name())),
         );
     }
+
     if args.dry_run {
-        acls.iter().for_each(|acl| add_row(&mut report, acl));
+        for acl in &acls {
+            report.add(AclRow::of(acl));
+        }
         return report.finish();
     }
+
     if !args.yes {
-        acls.iter().for_each(|acl| out.info(acl.to_string()));
+        for acl in &acls {
+            out.info(acl.to_string());
+        }
     }
     session.confirm(&format!("Remove {}?", count_of(acls.len() as u64, "ACL")), args.yes)?;
     for (acl, removed) in session.block_on(admin.delete_acls(&acls))? {
         match removed {
-            Ok(()) => add_row(&mut report, &acl),
-            Err(error) => report.fail(object(&acl), error),
+            Ok(()) => report.add(AclRow::of(&acl)),
+            Err(error) => report.fail(AclRow::of(&acl), error),
         }
     }
     report.finish()
@@ -305,20 +377,4 @@ fn operation_parser() -> impl TypedValueParser<Value = AclOperation> {
          alter-configs idempotent-write two-phase-commit";
     PossibleValuesParser::new(names.split(' '))
         .try_map(|name| AclOperation::of_name(&name).ok_or("unknown operation"))
-}
-
-fn add_row(report: &mut OldReport, acl: &Acl) {
-    let user = user_of(acl).to_owned();
-    let name = display_name(acl);
-    let AclEntry { operation, permission, host, .. } = &acl.rule;
-    let words = [permission.name(), operation.name(), acl.kind.name()].map(str::to_owned);
-    report.add([&[user][..], &words, &[name, host.clone()]].concat(), object(acl));
-}
-
-fn object(acl: &Acl) -> Value {
-    let AclEntry { principal, host, operation, permission } = &acl.rule;
-    json!({
-        "principal": principal, "permission": permission.name(), "operation": operation.name(), "resource": acl.kind.name(),
-        "name": acl.name, "pattern": acl.pattern.name(), "host": host,
-    })
 }

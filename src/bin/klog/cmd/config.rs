@@ -1,6 +1,6 @@
 //! `klog config`: shows and changes broker configs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
     AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, concurrently,
@@ -8,17 +8,18 @@ use klog::client::{
 use klog::config::Scope as ConfigScope;
 use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, is_set_by, lowers_retention};
 use klog::types::{BrokerId, CollectMap as _};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{self, InvalidValue, KeyValue};
 use crate::cmd::config_entry::{
-    assigned_values, config_json, display_value, note_ineffective_configs, source_name,
+    ConfigRow, assigned_values, display_value, note_ineffective_configs, source_name,
 };
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::keys::NameKey;
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -54,6 +55,139 @@ struct UnsetArgs {
     /// Validate the change without making it
     #[arg(long)]
     dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct BrokerConfigRow {
+    broker: Option<i32>,
+    #[serde(skip)]
+    broker_name: String,
+    #[serde(flatten)]
+    config: ConfigRow,
+}
+
+impl Row for BrokerConfigRow {
+    const HEADERS: &'static [&'static str] = &["broker", "setting", "value", "source"];
+
+    fn cells(&self) -> Vec<String> {
+        [vec![self.broker_name.clone()], self.config.cells()].concat()
+    }
+}
+
+#[derive(Serialize)]
+struct BrokerKey {
+    broker: Option<i32>,
+}
+
+#[derive(Serialize)]
+struct DescribedRow<'a> {
+    #[serde(flatten)]
+    config: ConfigRow,
+    synonyms: Vec<Synonym<'a>>,
+    documentation: Option<&'a str>,
+    #[serde(skip)]
+    entry: &'a ConfigEntry,
+}
+
+#[derive(Serialize)]
+struct Synonym<'a> {
+    name: &'a str,
+    value: Option<&'a str>,
+    source: &'static str,
+}
+
+impl<'a> DescribedRow<'a> {
+    fn of(entry: &'a ConfigEntry) -> Self {
+        let synonyms = entry.synonyms.iter().map(|synonym| Synonym {
+            name: &synonym.name,
+            value: synonym.value.as_deref(),
+            source: source_name(synonym.source),
+        });
+        DescribedRow {
+            config: ConfigRow::of(entry),
+            synonyms: synonyms.collect(),
+            documentation: entry.documentation.as_deref(),
+            entry,
+        }
+    }
+}
+
+impl Row for DescribedRow<'_> {
+    const HEADERS: &'static [&'static str] =
+        &["setting", "value", "source", "changes", "also", "about"];
+
+    fn cells(&self) -> Vec<String> {
+        let entry = self.entry;
+        let overridden = entry
+            .synonyms
+            .iter()
+            .filter(|synonym| (synonym.source, &synonym.value) != (entry.source, &entry.value));
+        let also: Vec<String> = overridden
+            .map(|synonym| {
+                let value = or_dash(synonym.value.as_ref());
+                format!("{}={value} ({})", synonym.name, source_name(synonym.source))
+            })
+            .collect();
+        let mut cells = self.config.cells();
+        cells.push(if entry.read_only { "at start" } else { "while running" }.to_owned());
+        cells.push(or_dash(Some(also.join(", ")).filter(|also| !also.is_empty())));
+        cells.push(or_dash(self.documentation.filter(|text| !text.is_empty())));
+        cells
+    }
+}
+
+#[derive(Serialize)]
+struct ChangeRow<'a> {
+    /// `None` for the cluster-wide default.
+    broker: Option<i32>,
+    name: &'a str,
+    value: Option<&'a str>,
+    changed: bool,
+    #[serde(skip)]
+    result: &'static str,
+}
+
+impl<'a> ChangeRow<'a> {
+    fn not_set(broker: Option<BrokerId>, change: &'a AlterConfig) -> Self {
+        ChangeRow { changed: false, result: "was not set", ..ChangeRow::changed(broker, change) }
+    }
+
+    fn planned(broker: Option<BrokerId>, change: &'a AlterConfig) -> Self {
+        ChangeRow {
+            changed: false,
+            result: "could be changed",
+            ..ChangeRow::changed(broker, change)
+        }
+    }
+
+    fn changed(broker: Option<BrokerId>, change: &'a AlterConfig) -> Self {
+        let value = match &change.op {
+            AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => {
+                Some(value.as_str())
+            }
+            AlterOp::Delete => None,
+        };
+        ChangeRow {
+            broker: broker.map(|id| id.get()),
+            name: &change.name,
+            value,
+            changed: true,
+            result: "changed",
+        }
+    }
+}
+
+impl Row for ChangeRow<'_> {
+    const HEADERS: &'static [&'static str] = &["broker", "setting", "value", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.broker.map_or_else(|| "all".to_owned(), |id| id.to_string()),
+            self.name.to_owned(),
+            or_dash(self.value),
+            self.result.to_owned(),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -121,41 +255,39 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(id) => vec![ConfigResource::broker(id)],
         None => brokers(&session)?,
     };
-    let mut report = OldReport::new(out, "configs", &["broker", "setting", "value", "source"]);
-    let mut unknown: BTreeMap<&str, bool> = keys.iter().map(|key| (*key, true)).collect_map();
+    let results = session.block_on(session.client.admin().describe_configs(&resources, false))?;
+
+    let is_shown = |entry: &&ConfigEntry| {
+        if keys.is_empty() {
+            out.verbose || entry.source != ConfigSource::Default
+        } else {
+            keys.contains(&entry.name.as_str())
+        }
+    };
+    let mut report = Report::new(out, "configs");
+    let mut unknown: BTreeSet<&str> = keys.iter().copied().collect();
     let mut responded = false;
-    for (resource, entries) in
-        session.block_on(session.client.admin().describe_configs(&resources, false))?
-    {
+    for (resource, entries) in results {
+        let broker = resource.name.parse().ok();
         match entries {
             Ok(entries) => {
                 responded = true;
-                let shown = |entry: &&ConfigEntry| match keys.is_empty() {
-                    true => out.verbose || entry.source != ConfigSource::Default,
-                    false => keys.contains(&entry.name.as_str()),
-                };
-                for entry in entries.iter().filter(shown) {
+                for entry in entries.iter().filter(is_shown) {
                     unknown.remove(entry.name.as_str());
-                    let mut object = config_json(entry);
-                    object["broker"] = json!(resource.name.parse::<i32>().ok());
-                    report.add(
-                        vec![
-                            resource.name.clone(),
-                            entry.name.clone(),
-                            display_value(entry),
-                            source_name(entry.source).to_owned(),
-                        ],
-                        object,
-                    );
+                    report.add(BrokerConfigRow {
+                        broker,
+                        broker_name: resource.name.clone(),
+                        config: ConfigRow::of(entry),
+                    });
                 }
             }
-            Err(error) => {
-                report.fail(json!({ "broker": resource.name.parse::<i32>().ok() }), error)
-            }
+            Err(error) => report.fail(BrokerKey { broker }, error),
         }
     }
-    for key in unknown.into_keys().filter(|_| responded) {
-        report.fail(json!({ "name": key }), unknown_config(key));
+    if responded {
+        for key in unknown {
+            report.fail(NameKey { name: key }, unknown_config(key));
+        }
     }
     report.finish()
 }
@@ -181,45 +313,16 @@ fn describe(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
             first.clone()
         }
     };
-    let mut report =
-        OldReport::new(out, "configs", &["setting", "value", "source", "changes", "also", "about"]);
+
+    let mut report = Report::new(out, "configs");
     let entries = session.block_on(session.client.admin().configs_of(resource, true))?;
     for entry in
         entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
     {
-        let also = entry
-            .synonyms
-            .iter()
-            .filter(|synonym| (synonym.source, &synonym.value) != (entry.source, &entry.value));
-        let also: Vec<String> = also
-            .map(|synonym| {
-                format!(
-                    "{}={} ({})",
-                    synonym.name,
-                    or_dash(synonym.value.as_ref()),
-                    source_name(synonym.source)
-                )
-            })
-            .collect();
-        let row = vec![
-            entry.name.clone(),
-            display_value(entry),
-            source_name(entry.source).to_owned(),
-            if entry.read_only { "at start" } else { "while running" }.to_owned(),
-            or_dash(Some(also.join(", ")).filter(|also| !also.is_empty())),
-            or_dash(entry.documentation.as_ref().filter(|text| !text.is_empty())),
-        ];
-        let mut object = config_json(entry);
-        object["synonyms"] = entry
-            .synonyms
-            .iter()
-            .map(|synonym| json!({ "name": synonym.name, "value": synonym.value, "source": source_name(synonym.source) }))
-            .collect();
-        object["documentation"] = json!(entry.documentation);
-        report.add(row, object);
+        report.add(DescribedRow::of(entry));
     }
     for key in keys.iter().filter(|key| !entries.iter().any(|entry| entry.name == **key)) {
-        report.fail(json!({ "name": key }), unknown_config(key));
+        report.fail(NameKey { name: key }, unknown_config(key));
     }
     report.finish()
 }
@@ -261,14 +364,17 @@ fn alter(
             error::from_config_request(error, Some(ConfigScope::Broker), assigned_values(changes))
         },
     )?;
+
     // klog describes a config that it does not implement only once it is set.
     let is_new = |(name, _): (&str, &str)| {
         before.values().next().is_some_and(|entries| entries.iter().all(|entry| entry.name != name))
     };
-    let after = assigned_values(changes).any(is_new).then(|| fetch_configs(&session, broker));
+    let has_new = assigned_values(changes).any(is_new);
+    let after = if has_new { Some(fetch_configs(&session, broker)) } else { None };
     let described = after.as_ref().unwrap_or(&before).values().max_by_key(|entries| entries.len());
     note_ineffective_configs(described.map_or(&[], Vec::as_slice), out, assigned_values(changes));
-    let mut report = OldReport::new(out, "configs", &["broker", "setting", "value", "result"]);
+
+    let mut report = Report::new(out, "configs");
     for change in changes {
         let entries = || before.values().flatten().filter(|entry| entry.name == change.name);
         // Brokers report success for deleting a config that is unset or unknown.
@@ -276,22 +382,17 @@ fn alter(
             && !before.is_empty()
             && !entries().any(|entry| is_set_by(entry, source));
         if is_noop && entries().next().is_none() {
-            report.fail(json!({ "name": change.name }), unknown_config(&change.name));
+            report.fail(NameKey { name: &change.name }, unknown_config(&change.name));
             continue;
         }
         warn_about_effects(&before, change, source, out);
-        let value = match &change.op {
-            AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value),
-            AlterOp::Delete => None,
-        };
-        let result = match (is_noop, dry_run) {
-            (true, _) => "was not set",
-            (false, true) => "could be changed",
-            (false, false) => "changed",
-        };
-        let scope = broker.map_or_else(|| "all".to_owned(), |id| id.to_string());
-        let object = json!({ "broker": broker.map(|id| id.get()), "name": change.name, "value": value, "changed": !dry_run && !is_noop });
-        report.add(vec![scope, change.name.clone(), or_dash(value), result.to_owned()], object);
+        report.add(if is_noop {
+            ChangeRow::not_set(broker, change)
+        } else if dry_run {
+            ChangeRow::planned(broker, change)
+        } else {
+            ChangeRow::changed(broker, change)
+        });
     }
     report.finish()
 }
@@ -302,10 +403,10 @@ fn fetch_configs(
     session: &Session,
     broker: Option<BrokerId>,
 ) -> BTreeMap<String, Vec<ConfigEntry>> {
-    let resources = broker.map_or_else(
-        || brokers(session).unwrap_or_default(),
-        |id| vec![ConfigResource::broker(id)],
-    );
+    let resources = match broker {
+        Some(id) => vec![ConfigResource::broker(id)],
+        None => brokers(session).unwrap_or_default(),
+    };
     let admin = session.client.admin().within(DESCRIBE_TIMEOUT);
     let results = session.block_on(concurrently(
         resources.iter().map(|resource| admin.try_configs_of(resource.clone(), true)),

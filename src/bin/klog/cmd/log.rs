@@ -12,14 +12,15 @@ use klog::toolkit::format::jsonl::{self, Embed};
 use klog::toolkit::format::output::OutputFormat;
 use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use klog::toolkit::format::time::format_time;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
 use crate::args::ConfirmArgs;
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Unit;
-use crate::output::report::{OldReport, count_of, format_size, or_dash};
+use crate::output::report::{Report, Row, count_of, format_size, or_dash};
 
 #[derive(clap::Args)]
 struct DumpArgs {
@@ -51,6 +52,123 @@ struct RepairArgs {
     dir: PathBuf,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct VerifiedRow<'a> {
+    #[serde(flatten)]
+    key: LogKey<'a>,
+    #[serde(skip)]
+    name: &'a str,
+    segments: usize,
+    batches: u64,
+    records: u64,
+    first: Option<i64>,
+    last: Option<i64>,
+    bytes: u64,
+    problems: Vec<FoundProblem>,
+}
+
+impl<'a> VerifiedRow<'a> {
+    fn new(partition: &'a Partition, verified: inspect::Verified) -> Self {
+        let (first, last) = verified.offsets.unzip();
+        let problems = verified.problems.into_iter().map(|problem| FoundProblem {
+            file: problem.file,
+            position: problem.position,
+            what: problem.what,
+        });
+        VerifiedRow {
+            key: LogKey::of(partition),
+            name: &partition.name,
+            segments: partition.segments.len(),
+            batches: verified.batches_count,
+            records: verified.records_count,
+            first,
+            last,
+            bytes: verified.bytes_len,
+            problems: problems.collect(),
+        }
+    }
+}
+
+impl Row for VerifiedRow<'_> {
+    const HEADERS: &'static [&'static str] =
+        &["partition", "segments", "batches", "records", "first", "last", "size", "problems"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.name.to_owned(),
+            self.segments.to_string(),
+            self.batches.to_string(),
+            self.records.to_string(),
+            or_dash(self.first),
+            or_dash(self.last),
+            format_size(self.bytes),
+            self.problems.len().to_string(),
+        ]
+    }
+}
+
+#[derive(Serialize)]
+struct FoundProblem {
+    file: PathBuf,
+    position: Option<u64>,
+    what: String,
+}
+
+#[derive(Serialize)]
+struct LogKey<'a> {
+    topic: &'a str,
+    partition: i32,
+}
+
+impl<'a> LogKey<'a> {
+    fn of(partition: &'a Partition) -> Self {
+        LogKey { topic: &partition.topic, partition: partition.number }
+    }
+}
+
+#[derive(Serialize)]
+struct RepairRow {
+    file: String,
+    what: String,
+    /// False in a dry run.
+    done: bool,
+}
+
+impl Row for RepairRow {
+    const HEADERS: &'static [&'static str] = &["file", "what"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.file.clone(), self.what.clone()]
+    }
+}
+
+/// A line of `log dump --json`.
+#[derive(Serialize)]
+struct BatchSummary<'a> {
+    #[serde(flatten)]
+    key: LogKey<'a>,
+    first: i64,
+    last: i64,
+    position: u64,
+    bytes: usize,
+    records: i32,
+    compression: &'static str,
+    leader_epoch: i32,
+    timestamp: i64,
+    timestamp_type: &'static str,
+    transactional: bool,
+    control: bool,
+    crc: u32,
+    producer: Option<BatchProducer>,
+}
+
+#[derive(Serialize)]
+struct BatchProducer {
+    id: i64,
+    epoch: i16,
+    sequence: i32,
 }
 
 pub fn command() -> Subcommand {
@@ -126,6 +244,7 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
         (None, false) => DumpFormat::Batches,
     };
     let partitions = find_partitions(&args.dir)?;
+
     let mut stdout = BufWriter::with_capacity(256 << 10, io::stdout());
     let mut line = Vec::new();
     let mut failed = false;
@@ -179,6 +298,7 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
                     ControlFlow::Break(())
                 }
             });
+
             written?;
             if let Some(failure) = format_error {
                 stdout.flush()?;
@@ -212,20 +332,31 @@ fn write_batch(buffer: &mut Vec<u8>, partition: &Partition, batch: &FoundBatch<'
     let first = header.base_offset;
     let last = header.last_offset();
     let bytes_len = header.total_len();
-    let producer = (header.producer_id >= 0).then_some((
-        header.producer_id,
-        header.producer_epoch,
-        header.base_sequence,
-    ));
+    let producer = (header.producer_id >= 0).then_some(BatchProducer {
+        id: header.producer_id,
+        epoch: header.producer_epoch,
+        sequence: header.base_sequence,
+    });
+
     if as_json {
-        let object = json!({
-            "topic": partition.topic, "partition": partition.number, "first": first, "last": last, "position": batch.position,
-            "bytes": bytes_len, "records": header.records_count, "compression": metadata.compression, "leader_epoch": header.leader_epoch,
-            "timestamp": header.max_timestamp, "timestamp_type": metadata.timestamp_type(), "transactional": metadata.transactional,
-            "control": metadata.control, "crc": header.crc,
-            "producer": producer.map(|(id, epoch, sequence)| json!({ "id": id, "epoch": epoch, "sequence": sequence })),
-        });
-        buffer.extend_from_slice(object.to_string().as_bytes());
+        let summary = BatchSummary {
+            key: LogKey::of(partition),
+            first,
+            last,
+            position: batch.position,
+            bytes: bytes_len,
+            records: header.records_count,
+            compression: metadata.compression,
+            leader_epoch: header.leader_epoch,
+            timestamp: header.max_timestamp,
+            timestamp_type: metadata.timestamp_type(),
+            transactional: metadata.transactional,
+            control: metadata.control,
+            crc: header.crc,
+            producer,
+        };
+        // A `Value` sorts the keys.
+        buffer.extend_from_slice(json!(summary).to_string().as_bytes());
     } else {
         let mut fields = vec![
             format!("{} {first}-{last} at {}", partition.name, batch.position),
@@ -235,11 +366,15 @@ fn write_batch(buffer: &mut Vec<u8>, partition: &Partition, batch: &FoundBatch<'
             format!("epoch {}", header.leader_epoch),
             format!("{} {}", metadata.timestamp_type(), format_time(header.max_timestamp)),
         ];
-        fields.extend(producer.map(|(id, epoch, sequence)| {
-            format!("producer {id} epoch {epoch} sequence {sequence}")
-        }));
-        fields.extend(metadata.transactional.then(|| "transactional".to_owned()));
-        fields.extend(metadata.control.then(|| "control".to_owned()));
+        if let Some(BatchProducer { id, epoch, sequence }) = producer {
+            fields.push(format!("producer {id} epoch {epoch} sequence {sequence}"));
+        }
+        if metadata.transactional {
+            fields.push("transactional".to_owned());
+        }
+        if metadata.control {
+            fields.push("control".to_owned());
+        }
         buffer.extend_from_slice(fields.join(", ").as_bytes());
     }
     buffer.push(b'\n');
@@ -301,7 +436,8 @@ fn write_record(
     match dump_format {
         DumpFormat::Batches => {}
         DumpFormat::Format(format) => {
-            format.check_sizes(view).map(|()| format.write(buffer, view))?
+            format.check_sizes(view)?;
+            format.write(buffer, view);
         }
         DumpFormat::JsonLines => jsonl::write(buffer, view, embed),
     }
@@ -324,15 +460,15 @@ fn batch_metadata(header: &BatchHeader) -> BatchMetadata {
 fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let partitions = find_partitions(&args.dir)?;
-    const HEADERS: &[&str] =
-        &["partition", "segments", "batches", "records", "first", "last", "size", "problems"];
-    let mut report = OldReport::new(out, "partitions", HEADERS);
+
+    let mut report = Report::new(out, "partitions");
     let mut progress = out.progress("verified", Some(partitions.len() as u64), Unit::Partitions);
     let mut problems_count = 0;
     for problem in inspect::verify_data_folder(&args.dir)? {
         out.warn(problem.to_string());
         problems_count += 1;
     }
+
     for (done, partition) in (1..).zip(&partitions) {
         let verified =
             inspect::verify(partition).with_context(|| partition.folder.display().to_string());
@@ -340,10 +476,7 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
         let verified = match verified {
             Ok(verified) => verified,
             Err(error) => {
-                report.fail(
-                    json!({ "topic": partition.topic, "partition": partition.number }),
-                    error,
-                );
+                report.fail(LogKey::of(partition), error);
                 continue;
             }
         };
@@ -353,27 +486,11 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
             }
         }
         problems_count += verified.problems.len();
-        let (first, last) = verified.offsets.unzip();
-        let row = vec![
-            partition.name.clone(),
-            partition.segments.len().to_string(),
-            verified.batches_count.to_string(),
-            verified.records_count.to_string(),
-            or_dash(first),
-            or_dash(last),
-            format_size(verified.bytes_len),
-            verified.problems.len().to_string(),
-        ];
-        let problem = |problem: &inspect::Problem| json!({ "file": problem.file, "position": problem.position, "what": problem.what });
-        let object = json!({
-            "topic": partition.topic, "partition": partition.number, "segments": partition.segments.len(),
-            "batches": verified.batches_count, "records": verified.records_count, "first": first, "last": last,
-            "bytes": verified.bytes_len, "problems": verified.problems.iter().map(problem).collect::<Vec<Value>>(),
-        });
-        report.add(row, object);
+        report.add(VerifiedRow::new(partition, verified));
     }
     progress.clear();
     report.finish()?;
+
     if problems_count == 0 {
         return Ok(());
     }
@@ -382,15 +499,12 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let found = Failure::failed("damaged", count_of(problems_count as u64, "problem"));
     let dir = inspect::data_folder(&args.dir, &partitions);
-    let hint = match DataFolder::is_in_use(&dir) {
-        true => {
-            "a broker is using this directory, and writes in progress can look like corruption; \
+    let hint = if DataFolder::is_in_use(&dir) {
+        "a broker is using this directory, and writes in progress can look like corruption; \
              verify again, or stop the broker first"
-        }
-        false => {
-            "start the broker to repair this from other replicas; if there are none, 'klog log \
+    } else {
+        "start the broker to repair this from other replicas; if there are none, 'klog log \
              repair' keeps the valid batches"
-        }
     };
     Err(found.hint(hint).into())
 }
@@ -398,13 +512,14 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
 /// Rejects a repair by root in another user's directory. That user's broker could not open the new
 /// files, and root would write through any symlinks that the user placed there.
 fn reject_root(partitions: &[Partition]) -> Result<(), Failure> {
+    if !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
     let non_root_owner = |partition: &Partition| {
         Some((partition.folder.clone(), partition.folder.metadata().ok()?.uid()))
             .filter(|(_, owner)| *owner != 0)
     };
-    let Some((dir, owner)) =
-        partitions.iter().find_map(non_root_owner).filter(|_| rustix::process::geteuid().is_root())
-    else {
+    let Some((dir, owner)) = partitions.iter().find_map(non_root_owner) else {
         return Ok(());
     };
     let failure = Failure::failed(
@@ -418,7 +533,9 @@ fn reject_root(partitions: &[Partition]) -> Result<(), Failure> {
 }
 
 fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, path, ConfirmArgs { yes, dry_run }) = (ctx.out, &args.dir, args.confirm);
+    let out = ctx.out;
+    let path = &args.dir;
+    let ConfirmArgs { yes, dry_run } = args.confirm;
     let partitions = find_partitions(path)?;
     let dir = inspect::data_folder(path, &partitions);
     let in_use = || {
@@ -426,22 +543,26 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
             .hint("stop the broker first")
     };
     // Hold the lock until the end, so that no broker can start during the repair.
-    let _lock = match dry_run {
-        true if DataFolder::is_in_use(&dir) => return Err(in_use().into()),
-        true => None,
-        false => match reject_root(&partitions).map(|()| DataFolder::open(&dir))? {
+    let _lock = if dry_run {
+        if DataFolder::is_in_use(&dir) {
+            return Err(in_use().into());
+        }
+        None
+    } else {
+        reject_root(&partitions)?;
+        match DataFolder::open(&dir) {
             Err(FolderError::Locked { .. }) => return Err(in_use().into()),
             opened => Some(opened?),
-        },
+        }
     };
+
     let mut repaired = repair_all(path, &partitions, true)?;
     let is_intact = repaired.done.is_empty();
     if !dry_run && !is_intact {
         if !yes && !out.json {
-            repaired
-                .done
-                .iter()
-                .for_each(|repair| out.warn(format!("{}: {}", repair.file.display(), repair.what)));
+            for repair in &repaired.done {
+                out.warn(format!("{}: {}", repair.file.display(), repair.what));
+            }
         }
         out.confirm(&format!("Apply {}?", count_of(repaired.done.len() as u64, "repair")), yes)?;
         // The clean shutdown marker would make the broker trust files that are about to change.
@@ -453,19 +574,20 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         repaired = repair_all(path, &partitions, false)?;
     }
-    let mut report = OldReport::new(out, "repairs", &["file", "what"]);
+
+    let mut report = Report::new(out, "repairs");
     for repair in repaired.done {
         let file = repair.file.display().to_string();
-        report.add(
-            vec![file.clone(), repair.what.clone()],
-            json!({ "file": file, "what": repair.what, "done": !dry_run }),
-        );
+        report.add(RepairRow { file, what: repair.what, done: !dry_run });
     }
     report.finish()?;
+
     // A dry run's remaining problems include those that a real run would repair, so report them
     // only if there are no repairs.
     if !repaired.left.is_empty() && (!dry_run || is_intact) {
-        repaired.left.iter().for_each(|problem| out.warn(problem.to_string()));
+        for problem in &repaired.left {
+            out.warn(problem.to_string());
+        }
         let message =
             format!("{} cannot be repaired", count_of(repaired.left.len() as u64, "problem"));
         let hint = "batches with a valid checksum are kept; find their offsets with 'klog log \

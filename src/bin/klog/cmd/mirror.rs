@@ -1,6 +1,6 @@
 //! `klog mirror`: reads the flags, runs a [`Mirror`] and prints its plan or summary.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use klog::client::{Cluster, TopicInfo, Topics};
@@ -12,7 +12,8 @@ use klog::toolkit::mirror::{
 };
 use klog::types::TopicName;
 use regex::Regex;
-use serde_json::json;
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::args::patterns;
 use crate::cmd::topic;
@@ -20,7 +21,7 @@ use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
-use crate::output::report::{OldReport, count_of, format_size};
+use crate::output::report::{Report, Row, count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
 use crate::session::{self, CommandProperties, Session};
@@ -66,6 +67,69 @@ struct MirrorArgs {
     /// Show what would be mirrored
     #[arg(long)]
     dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct PlanRow {
+    topic: String,
+    partitions: usize,
+    records: i64,
+    /// What would happen to the topic in the target cluster.
+    target: String,
+    settings: BTreeMap<String, String>,
+}
+
+impl PlanRow {
+    fn new(
+        topic: &TopicInfo,
+        records: i64,
+        settings: BTreeMap<String, String>,
+        target: &Cluster,
+    ) -> Self {
+        let partitions = topic.partitions.len();
+        let action = match target.topics.get(&topic.name).map(|existing| existing.partitions.len())
+        {
+            None => "would be made".to_owned(),
+            Some(current) if current < partitions => format!("would grow from {current}"),
+            Some(_) => "is there".to_owned(),
+        };
+        PlanRow { topic: topic.name.to_string(), partitions, records, target: action, settings }
+    }
+}
+
+impl Row for PlanRow {
+    const HEADERS: &'static [&'static str] =
+        &["topic", "partitions", "records", "target", "settings"];
+
+    fn cells(&self) -> Vec<String> {
+        let settings: Vec<String> =
+            self.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        vec![
+            self.topic.clone(),
+            self.partitions.to_string(),
+            self.records.to_string(),
+            self.target.clone(),
+            if settings.is_empty() { "-".to_owned() } else { settings.join(" ") },
+        ]
+    }
+}
+
+/// Identifies what a run would skip. Without a topic or a group, the whole run would fail.
+#[derive(Serialize)]
+struct PlanKey<'a> {
+    topic: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct MirrorResult {
+    records: u64,
+    bytes: u64,
+    groups: usize,
+    seconds: f64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    errors: Vec<Value>,
 }
 
 pub fn command() -> Subcommand {
@@ -116,6 +180,7 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     let topic_patterns =
         (args.topic.is_empty() || args.regex).then(|| patterns(&args.topic)).transpose()?;
     let groups = patterns(&args.groups)?;
+
     let config = |side, name| {
         session::config_for_side(
             ctx,
@@ -127,12 +192,12 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     let from = Session::open_parallel(config(&args.from, "FROM")?).context("source cluster")?;
     let to = Session::open_parallel(config(&args.to, "TO")?).context("target cluster")?;
     require_acks(to.endpoint())?;
-    [&from, &to].into_iter().for_each(Session::prefer_current);
-    let (source, target) = (
-        from.block_on(from.client.metadata(Topics::All))?,
-        to.block_on(to.client.metadata(Topics::All)).context("target cluster")?,
-    );
+    from.prefer_current();
+    to.prefer_current();
+    let source = from.block_on(from.client.metadata(Topics::All))?;
+    let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
     require_distinct_clusters(&source, &target)?;
+
     let topics =
         select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
     if let Some(patterns) = &topic_patterns {
@@ -140,9 +205,10 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let reads = |name: &TopicName| topics.iter().any(|topic| topic.name == *name);
     let is_own = |note: &str| CheckpointOwner::of(note) == Some(CheckpointOwner::Mirror);
-    args.name.as_deref().map_or(Ok(()), |name| {
-        check_checkpoint_group(from.endpoint(), ("--name", name), reads, is_own)
-    })?;
+    if let Some(name) = &args.name {
+        check_checkpoint_group(from.endpoint(), ("--name", name), reads, is_own)?;
+    }
+
     let options = MirrorOptions {
         name: args.name.as_deref(),
         groups,
@@ -156,6 +222,7 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     if out.dry_run {
         return print_plan(&mirror, &topics, &target, out);
     }
+
     let topics = mirror.prepare_topics(topics, &target)?;
     let reselect: TopicSelector<'_> = &|source| match &topic_patterns {
         Some(patterns) => select_topics(source, &[], Some(patterns), "").unwrap_or_default(),
@@ -222,25 +289,18 @@ fn print_plan(
     target: &Cluster,
     out: Output,
 ) -> anyhow::Result<()> {
-    let mut report =
-        OldReport::new(out, "topics", &["topic", "partitions", "records", "target", "settings"]);
+    let mut report = Report::new(out, "topics");
     mirror.plan(topics, target, &mut |event| match event {
         PlanEvent::Topic { topic, records, configs } => {
-            let name = topic.name.as_str();
-            let count = topic.partitions.len();
-            let action = match target.topics.get(&topic.name).map(|existing| existing.partitions.len()) {
-                None => "would be made".to_owned(),
-                Some(current) if current < count => format!("would grow from {current}"),
-                Some(_) => "is there".to_owned(),
-            };
-            let settings: Vec<String> = configs.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            let settings = if settings.is_empty() { "-".to_owned() } else { settings.join(" ") };
-            let object = json!({ "topic": name, "partitions": count, "records": records, "target": action, "settings": configs });
-            report.add(vec![name.to_owned(), count.to_string(), records.to_string(), action, settings], object);
+            report.add(PlanRow::new(topic, records, configs, target));
         }
-        PlanEvent::TopicFailed(topic, error) => report.fail(json!({ "topic": topic.name.as_str() }), error),
-        PlanEvent::GroupFailed(group, error) => report.fail(json!({ "topic": null, "group": group }), error),
-        PlanEvent::Failed(error) => report.fail(json!({ "topic": null }), error),
+        PlanEvent::TopicFailed(topic, error) => {
+            report.fail(PlanKey { topic: Some(topic.name.as_str()), group: None }, error);
+        }
+        PlanEvent::GroupFailed(group, error) => {
+            report.fail(PlanKey { topic: None, group: Some(group) }, error);
+        }
+        PlanEvent::Failed(error) => report.fail(PlanKey { topic: None, group: None }, error),
     })?;
     report.finish()
 }
@@ -254,21 +314,19 @@ fn print_summary(summary: MirrorSummary, out: Output) -> anyhow::Result<()> {
         );
         failure.hint("run the same command again to resume")
     });
+
     if out.json {
-        let mut object =
-            json!({ "records": records, "bytes": bytes, "groups": groups, "seconds": seconds });
         let errors: Vec<_> = skipped
             .iter()
             .map(Failure::from)
             .chain(interrupted)
             .map(|failure| out.error_json(&failure))
             .collect();
-        if !errors.is_empty() {
-            object["errors"] = errors.into();
-        }
-        out.print_json(&object)?;
+        out.print_json(&MirrorResult { records, bytes, groups, seconds, errors })?;
     } else {
-        interrupted.iter().for_each(|failure| out.error(failure));
+        if let Some(failure) = &interrupted {
+            out.error(failure);
+        }
         out.info(format!(
             "{}, {} and {} in {seconds:.2} s",
             count_of(records, "record"),

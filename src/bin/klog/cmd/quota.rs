@@ -1,16 +1,14 @@
 //! `klog quota`: manages client quotas by user, client id and IP address.
 
 use klog::client::QuotaOwner;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
-
-const HEADERS: &[&str] = &["user", "client id", "ip", "limit", "value"];
 
 #[derive(clap::Args)]
 struct EntityArgs {
@@ -58,6 +56,37 @@ struct RemoveArgs {
     /// Validate the change without making it
     #[arg(long)]
     dry_run: bool,
+}
+
+#[derive(Serialize)]
+struct QuotaRow {
+    of: QuotaOwner,
+    limit: String,
+    /// `None` for a quota that was removed.
+    value: Option<f64>,
+}
+
+impl QuotaRow {
+    fn new(entity: &QuotaOwner, limit: &str, value: Option<f64>) -> Self {
+        QuotaRow { of: entity.clone(), limit: limit.to_owned(), value }
+    }
+}
+
+impl Row for QuotaRow {
+    const HEADERS: &'static [&'static str] = &["user", "client id", "ip", "limit", "value"];
+
+    fn cells(&self) -> Vec<String> {
+        let component = |kind: &str| {
+            or_dash(self.of.get(kind).map(|name| name.as_deref().unwrap_or("(default)")))
+        };
+        vec![
+            component("user"),
+            component("client-id"),
+            component("ip"),
+            self.limit.clone(),
+            or_dash(self.value),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -110,9 +139,11 @@ fn list(args: EntityArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let entity = args.filter()?;
     let session = Session::open(ctx)?;
-    let mut report = OldReport::new(out, "quotas", HEADERS);
+    let mut report = Report::new(out, "quotas");
     for (entity, limits) in session.block_on(session.client.admin().describe_quotas(&entity))? {
-        limits.iter().for_each(|(key, value)| add_row(&mut report, &entity, key, Some(*value)));
+        for (key, value) in &limits {
+            report.add(QuotaRow::new(&entity, key, Some(*value)));
+        }
     }
     report.finish()
 }
@@ -144,7 +175,8 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let entity = args.entity.required()?;
     let limits: Vec<_> = args.limit.into_iter().map(|(key, value)| (key, Some(value))).collect();
-    alter(&Session::open(ctx)?, &entity, &limits, args.dry_run)
+    let session = Session::open(ctx)?;
+    alter(&session, &entity, &limits, args.dry_run)
 }
 
 fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -159,16 +191,14 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
         .find(|(owner, _)| owner.len() == entity.len())
         .map(|(_, limits)| limits)
         .unwrap_or_default();
-    if let Some(missing) = keys
-        .iter()
-        .find(|key| !current.contains_key(*key))
-        .cloned()
-        .or(current.is_empty().then(|| "quota".to_owned()))
-    {
+    let unset_key = keys.iter().map(String::as_str).find(|key| !current.contains_key(*key));
+    if unset_key.is_some() || current.is_empty() {
+        let missing = unset_key.unwrap_or("quota");
         let failure =
             Failure::failed("no_quota", format!("{} has no {missing}", describe_entity(&entity)));
         return Err(failure.hint("list quotas with 'klog quota list'").into());
     }
+
     if keys.is_empty() {
         keys = current.into_keys().collect();
     }
@@ -187,22 +217,11 @@ fn alter(
     dry_run: bool,
 ) -> anyhow::Result<()> {
     session.block_on(session.client.admin().alter_quotas(entity, limits, dry_run))?;
-    let mut report = OldReport::new(session.out, "quotas", HEADERS);
-    limits.iter().for_each(|(key, value)| add_row(&mut report, entity, key, *value));
+    let mut report = Report::new(session.out, "quotas");
+    for (key, value) in limits {
+        report.add(QuotaRow::new(entity, key, *value));
+    }
     report.finish()
-}
-
-fn add_row(report: &mut OldReport, entity: &QuotaOwner, key: &str, value: Option<f64>) {
-    let part = |kind: &str| {
-        entity.get(kind).map(|name| name.clone().unwrap_or_else(|| "(default)".to_owned()))
-    };
-    let parts = ["user", "client-id", "ip"].map(|kind| or_dash(part(kind)));
-    let owner: serde_json::Map<String, Value> =
-        entity.iter().map(|(kind, name)| (kind.clone(), json!(name))).collect();
-    report.add(
-        [&parts[..], &[key.to_owned(), or_dash(value)]].concat(),
-        json!({ "of": owner, "limit": key, "value": value }),
-    );
 }
 
 impl EntityArgs {

@@ -7,19 +7,19 @@ use std::path::PathBuf;
 
 use klog::registry::serdes::{SchemaFile, ensure_registered};
 use klog::registry::{
-    COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SubjectVersion, Version,
-    relative_to,
+    COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion,
+    Version, relative_to,
 };
 use klog::schema::SchemaType;
 use klog::types::visible;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output;
-use crate::output::report::{OldReport, list_of};
+use crate::output::report::{Report, Row, list_of};
 use crate::session;
 
 const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
@@ -147,6 +147,139 @@ struct CompatibilityArgs {
     registry: RegistryArgs,
 }
 
+/// One version of a subject.
+#[derive(Serialize)]
+struct VersionSummary {
+    subject: String,
+    version: i32,
+    id: i32,
+    guid: Option<String>,
+    #[serde(rename = "type")]
+    schema_type: &'static str,
+    deleted: bool,
+}
+
+impl VersionSummary {
+    fn of(found: &SubjectVersion) -> Self {
+        VersionSummary {
+            subject: found.subject.clone(),
+            version: found.version,
+            id: found.id,
+            guid: found.guid.map(|guid| guid.to_string()),
+            schema_type: found.text.schema_type.name(),
+            deleted: found.deleted,
+        }
+    }
+
+    fn cells_with(&self, last: &str) -> Vec<String> {
+        vec![
+            self.subject.clone(),
+            self.version.to_string(),
+            self.id.to_string(),
+            self.schema_type.to_owned(),
+            last.to_owned(),
+        ]
+    }
+}
+
+impl Row for VersionSummary {
+    const HEADERS: &'static [&'static str] = &["subject", "version", "id", "type", "state"];
+
+    fn cells(&self) -> Vec<String> {
+        self.cells_with(if self.deleted { "deleted" } else { "active" })
+    }
+}
+
+#[derive(Serialize)]
+struct RegisterRow {
+    #[serde(flatten)]
+    version: VersionSummary,
+    result: &'static str,
+}
+
+impl Row for RegisterRow {
+    const HEADERS: &'static [&'static str] = &["subject", "version", "id", "type", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        self.version.cells_with(self.result)
+    }
+}
+
+#[derive(Serialize)]
+struct DeleteRow<'a> {
+    subject: &'a str,
+    versions: Vec<i32>,
+    result: String,
+}
+
+impl Row for DeleteRow<'_> {
+    const HEADERS: &'static [&'static str] = &["subject", "versions", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.subject.to_owned(), list_of(&self.versions), self.result.clone()]
+    }
+}
+
+#[derive(Serialize)]
+struct SubjectKey<'a> {
+    subject: &'a str,
+}
+
+/// The result of `schema get`.
+#[derive(Serialize)]
+struct FoundSchema<'a> {
+    #[serde(flatten)]
+    identity: SchemaIdentity,
+    #[serde(rename = "type")]
+    schema_type: &'static str,
+    schema: &'a str,
+    references: Vec<SchemaReference<'a>>,
+}
+
+impl<'a> FoundSchema<'a> {
+    fn new(identity: SchemaIdentity, text: &'a SchemaText) -> Self {
+        let references = text.references.iter().map(|Reference { name, subject, version }| {
+            SchemaReference { name, subject, version: *version }
+        });
+        FoundSchema {
+            identity,
+            schema_type: text.schema_type.name(),
+            schema: &text.schema,
+            references: references.collect(),
+        }
+    }
+}
+
+/// What is known about a schema, which depends on how it was selected.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum SchemaIdentity {
+    Id { id: i32 },
+    Guid { guid: String },
+    Version(VersionSummary),
+}
+
+#[derive(Serialize)]
+struct SchemaReference<'a> {
+    name: &'a str,
+    subject: &'a str,
+    version: i32,
+}
+
+#[derive(Serialize)]
+struct CheckResult<'a> {
+    subject: &'a str,
+    compatible: bool,
+    reasons: &'a [String],
+}
+
+#[derive(Serialize)]
+struct CompatibilityResult<'a> {
+    /// `None` for the global level.
+    subject: Option<&'a str>,
+    compatibility: &'a str,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::group("schema", "Manage schemas, or run a schema registry")
         .details("These subcommands work with any registry that has Confluent's REST API.")
@@ -241,7 +374,7 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let registry = args.registry.client(ctx)?;
     let deleted = args.deleted;
     let subjects = args::unique(&args.subject);
-    let mut report = OldReport::new(out, "schemas", &["subject", "version", "id", "type", "state"]);
+    let mut report = Report::new(out, "schemas");
     let mut found = Vec::new();
     if subjects.is_empty() && deleted {
         for subject in registry.subjects(true)? {
@@ -253,14 +386,11 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     for subject in subjects {
         match versions_of(&registry, subject, deleted, usize::MAX) {
             Ok(versions) => found.extend(versions),
-            Err(error) => report.fail(json!({ "subject": subject }), error),
+            Err(error) => report.fail(SubjectKey { subject }, error),
         }
     }
     for version in &found {
-        report.add(
-            row(version, if version.deleted { "deleted" } else { "active" }),
-            summary(version),
-        );
+        report.add(VersionSummary::of(version));
     }
     report.finish()
 }
@@ -268,12 +398,12 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let registry = args.registry.client(ctx)?;
-    let (mut object, schema) = match args.schema {
-        SchemaSelector::Id(id) => (json!({ "id": id }), registry.schema_by_id(id)?),
-        SchemaSelector::Guid(guid) => (
-            json!({ "guid": guid }),
-            registry.schema_by_guid(guid.parse().map_err(Failure::usage)?)?,
-        ),
+    let (identity, schema) = match args.schema {
+        SchemaSelector::Id(id) => (SchemaIdentity::Id { id }, registry.schema_by_id(id)?),
+        SchemaSelector::Guid(guid) => {
+            let schema = registry.schema_by_guid(guid.parse().map_err(Failure::usage)?)?;
+            (SchemaIdentity::Guid { guid }, schema)
+        }
         SchemaSelector::Subject((subject, version)) => {
             let mut version = version.unwrap_or(Version::Latest);
             // A registry's "latest" skips soft-deleted versions.
@@ -281,15 +411,14 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
                 version = registry.versions(&subject, true)?.pop().map_or(version, Version::Number);
             }
             let found = registry.find_version(&subject, version, args.deleted)?;
-            (summary(&found), found.text)
+            (SchemaIdentity::Version(VersionSummary::of(&found)), found.text)
         }
     };
+
     if out.json {
-        (object["type"], object["schema"]) =
-            (json!(schema.schema_type.name()), json!(schema.schema));
-        object["references"] = schema.references.iter().map(Reference::to_json).collect();
-        return Ok(out.print_json(&object)?);
+        return Ok(out.print_json(&FoundSchema::new(identity, &schema))?);
     }
+
     for Reference { name, subject, version } in &schema.references {
         out.info(format!("references {name}={subject}:{version}"));
     }
@@ -310,11 +439,9 @@ fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
         .map_err(Failure::from)?;
     let (version, is_new) = ensure_registered(&registry, subject, &schema, normalize)?;
     let result = if is_new { "registered" } else { "unchanged" };
-    let mut object = summary(&version);
-    object["result"] = result.into();
-    let mut report =
-        OldReport::new(out, "schemas", &["subject", "version", "id", "type", "result"]);
-    report.add(row(&version, result), object);
+
+    let mut report = Report::new(out, "schemas");
+    report.add(RegisterRow { version: VersionSummary::of(&version), result });
     report.finish()
 }
 
@@ -331,12 +458,16 @@ fn check(args: CheckArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info(format!("subject '{subject}' has no versions to check against"));
     }
     if out.json {
-        out.print_json(
-            &json!({ "subject": subject, "compatible": reasons.is_empty(), "reasons": reasons }),
-        )?;
+        out.print_json(&CheckResult {
+            subject,
+            compatible: reasons.is_empty(),
+            reasons: &reasons,
+        })?;
     } else {
         out.line(if reasons.is_empty() { "compatible" } else { "incompatible" })?;
-        reasons.iter().try_for_each(|reason| out.line(format!("  {reason}")))?;
+        for reason in &reasons {
+            out.line(format!("  {reason}"))?;
+        }
     }
     if reasons.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }
@@ -347,7 +478,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let subject = args.subject.0.as_str();
     let version = args.subject.1;
     let permanent = args.permanent;
-    let targets = || match version {
+    let fetch_targets = || match version {
         Some(version) => Ok(vec![
             registry
                 .find_version(subject, version, permanent && version != Version::Latest)?
@@ -355,7 +486,8 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         ]),
         None => registry.versions(subject, permanent),
     };
-    let mut versions = targets()?;
+
+    let mut versions = fetch_targets()?;
     if !out.dry_run {
         let action = if permanent { "Permanently delete" } else { "Soft-delete" };
         let plural = if versions.len() == 1 { "" } else { "s" };
@@ -365,7 +497,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
             list_of(&versions)
         );
         out.confirm(&question, args.confirm.yes)?;
-        if !args.confirm.yes && targets()? != versions {
+        if !args.confirm.yes && fetch_targets()? != versions {
             return Err(Failure::outdated(&format!("subject '{subject}' changed")).into());
         }
         let version = version.and(versions.first().copied()).map(Version::Number);
@@ -376,14 +508,14 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         versions = registry.delete(subject, version, permanent)?;
     }
+
     let result = format!(
         "{}{}deleted",
         if out.dry_run { "would be " } else { "" },
         if permanent { "" } else { "soft-" }
     );
-    let mut report = OldReport::new(out, "subjects", &["subject", "versions", "result"]);
-    let object = json!({ "subject": subject, "versions": versions, "result": result });
-    report.add(vec![subject.to_owned(), list_of(&versions), result], object);
+    let mut report = Report::new(out, "subjects");
+    report.add(DeleteRow { subject, versions, result });
     report.finish()
 }
 
@@ -407,6 +539,7 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         given => given,
     };
+
     let known = |level: &str| {
         let found = COMPATIBILITY_LEVELS
             .into_iter()
@@ -422,17 +555,21 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
     if reset && level.is_some() {
         return Err(Failure::usage("--reset takes no level").into());
     }
+
     let registry = args.registry.client(ctx)?;
     if reset || level.is_some() {
         registry.set_compatibility(subject, level)?;
     }
-    let level =
-        level.map_or_else(|| registry.compatibility(subject), |level| Ok(level.to_owned()))?;
-    Ok(if out.json {
-        out.print_json(&json!({ "subject": subject, "compatibility": level }))
+    let level = match level {
+        Some(level) => level.to_owned(),
+        None => registry.compatibility(subject)?,
+    };
+    if out.json {
+        out.print_json(&CompatibilityResult { subject, compatibility: &level })?;
     } else {
-        out.line(level)
-    }?)
+        out.line(level)?;
+    }
+    Ok(())
 }
 
 /// Fetches the last `count` versions. Most registries do not say whether a version is deleted, so
@@ -445,13 +582,12 @@ fn versions_of(
 ) -> Result<Vec<SubjectVersion>, RegistryError> {
     let all = registry.versions(subject, deleted)?;
     let live = live_versions(registry, subject)?;
-    let fetch = |number: &i32| {
-        Ok(SubjectVersion {
-            deleted: !live.contains(number),
-            ..registry.find_version(subject, Version::Number(*number), deleted)?
-        })
-    };
-    all.iter().skip(all.len().saturating_sub(count)).map(fetch).collect()
+    let mut versions = Vec::new();
+    for number in all.iter().skip(all.len().saturating_sub(count)) {
+        let found = registry.find_version(subject, Version::Number(*number), deleted)?;
+        versions.push(SubjectVersion { deleted: !live.contains(number), ..found });
+    }
+    Ok(versions)
 }
 
 fn live_versions(registry: &RegistryClient, subject: &str) -> Result<Vec<i32>, RegistryError> {
@@ -504,19 +640,4 @@ fn parse_subject(text: &str) -> Result<SubjectSelector, Failure> {
         }
         _ => Ok((text.to_owned(), None)),
     }
-}
-
-fn row(found: &SubjectVersion, last: &str) -> Vec<String> {
-    vec![
-        found.subject.clone(),
-        found.version.to_string(),
-        found.id.to_string(),
-        found.text.schema_type.to_string(),
-        last.to_owned(),
-    ]
-}
-
-fn summary(SubjectVersion { subject, version, id, guid, deleted, text }: &SubjectVersion) -> Value {
-    let guid = guid.map(|guid| guid.to_string());
-    json!({ "subject": subject, "version": version, "id": id, "guid": guid, "type": text.schema_type.name(), "deleted": deleted })
 }

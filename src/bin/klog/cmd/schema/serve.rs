@@ -11,7 +11,7 @@ use klog::os::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener};
 use klog::registry::{RegistryServer, RegistryServerConfig, ServerTls};
 use klog::toolkit::listeners::parse_listen_address;
 use klog::types::TopicName;
-use serde_json::json;
+use serde::Serialize;
 use tokio::runtime::Builder;
 use tracing::Level;
 
@@ -65,6 +65,12 @@ struct ServeArgs {
     tls_key: Option<String>,
 }
 
+/// Printed with `--json` when the registry accepts requests.
+#[derive(Serialize)]
+struct Ready<'a> {
+    url: &'a str,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("serve", "Run a schema registry on any Kafka cluster", run)
         .details(
@@ -99,6 +105,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     config.tls = https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
     check_authorize(&config, "")?;
     config.client.security.check_files()?;
+
     let listener = bind("--listen", &args.listen)?;
     let address = listener.local_addr()?;
     if !config.requires_auth && !config.read_only && !address.ip().is_loopback() {
@@ -108,6 +115,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
         ));
     }
     let url = url(&config, address);
+
     let log = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_max_level(if out.verbose { Level::DEBUG } else { Level::WARN });
@@ -120,7 +128,11 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
             loaded = RegistryServer::load(config) => loaded?,
             _ = signals.next() => return Ok(()),
         };
-        if out.json { out.print_json(&json!({ "url": url })) } else { out.line(url) }?;
+        if out.json {
+            out.print_json(&Ready { url: &url })?;
+        } else {
+            out.line(url)?;
+        }
         server.serve(listener, Box::pin(async { _ = signals.next().await })).await;
         Ok(())
     });
@@ -176,11 +188,12 @@ impl EmbeddedRegistry {
                 ("registry-tls-cert", args.registry_tls_cert.is_some()),
                 ("registry-tls-key", args.registry_tls_key.is_some()),
             ];
-            let flag = flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag));
-            return flag.map_or(Ok(None), |flag| {
-                Err(Failure::usage(format!("--{flag} needs --registry-listen")).into())
-            });
+            if let Some((flag, _)) = flags.into_iter().find(|(_, is_given)| *is_given) {
+                return Err(Failure::usage(format!("--{flag} needs --registry-listen")).into());
+            }
+            return Ok(None);
         };
+
         let mut config = server_config(client_config(ctx, broker)?);
         config.requires_auth |= broker.requires_authentication();
         add_users(&mut config)?;
@@ -197,6 +210,7 @@ impl EmbeddedRegistry {
         config.replicas =
             broker.cluster.as_ref().filter(|cluster| cluster.voters.len() >= 3).map(|_| 3);
         config.start_timeout = Duration::MAX;
+
         let listener = bind("--registry-listen", address)?;
         let url = url(&config, listener.local_addr()?);
         let is_broker_ipv4 = broker.listen.parse::<SocketAddrV4>().is_ok();
@@ -260,9 +274,11 @@ fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Session
     if explicit.is_none() {
         client.bootstrap_servers.clear();
         let listener = broker.client_security();
-        (security.tls, security.login, security.mechanism) =
-            (listener.tls, listener.login, security.mechanism.or(listener.mechanism));
+        security.tls = listener.tls;
+        security.login = listener.login;
+        security.mechanism = security.mechanism.or(listener.mechanism);
     }
+
     let has_secret = !security.password.reveal().is_empty()
         || security.oauth.endpoint.is_some()
         || options.supplies_credentials(security);
@@ -273,7 +289,8 @@ fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Session
         let user = broker.first_user.as_ref().ok_or(
             missing.hint("pass --first-user, or -X sasl.username=NAME with KLOG_SASL_PASSWORD"),
         )?;
-        (security.username, security.password) = (user.name.clone(), user.password.clone());
+        security.username = user.name.clone();
+        security.password = user.password.clone();
     }
     security.check_files()?;
     Ok(config)
@@ -308,17 +325,21 @@ fn add_users(config: &mut RegistryServerConfig) -> Result<(), Failure> {
 
 /// Fails if `--PREFIXauthorize` cannot work with the other options.
 fn check_authorize(config: &RegistryServerConfig, prefix: &str) -> Result<(), Failure> {
-    let obstacle = if !config.authorizes {
-        None
-    } else if !config.client.security.login {
-        Some("needs a SASL connection to the brokers; select a SASL listener with -b".to_owned())
+    if !config.authorizes {
+        return Ok(());
+    }
+    let obstacle = if !config.client.security.login {
+        "needs a SASL connection to the brokers; select a SASL listener with -b".to_owned()
     } else if !config.requires_auth {
-        Some("cannot be combined with --no-auth".to_owned())
+        "cannot be combined with --no-auth".to_owned()
+    } else if !config.users.is_empty() {
+        format!(
+            "cannot be combined with {USERS_VARIABLE}, because the brokers do not know those users"
+        )
     } else {
-        (!config.users.is_empty()).then(|| format!("cannot be combined with {USERS_VARIABLE}, because the brokers do not know those users"))
+        return Ok(());
     };
-    obstacle
-        .map_or(Ok(()), |obstacle| Err(Failure::usage(format!("--{prefix}authorize {obstacle}"))))
+    Err(Failure::usage(format!("--{prefix}authorize {obstacle}")))
 }
 
 fn url(config: &RegistryServerConfig, address: SocketAddr) -> String {

@@ -5,13 +5,13 @@ mod password;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Mechanism, ScramCredential};
 use klog::toolkit::users;
-use serde_json::json;
+use serde::Serialize;
 
 pub use self::password::new_password;
 
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::report::{Report, Row};
 
 use crate::args::{self, ConfirmArgs, InvalidValue};
 use crate::command::{Resource, Scope, Subcommand};
@@ -51,6 +51,53 @@ struct DeleteArgs {
     mechanism: Option<Mechanism>,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct CredentialRow {
+    user: String,
+    mechanism: &'static str,
+    iterations: i32,
+}
+
+impl CredentialRow {
+    fn new(user: &str, credential: ScramCredential) -> Self {
+        CredentialRow {
+            user: user.to_owned(),
+            mechanism: credential.mechanism.name(),
+            iterations: credential.iterations,
+        }
+    }
+}
+
+impl Row for CredentialRow {
+    const HEADERS: &'static [&'static str] = &["user", "mechanism", "iterations"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.user.clone(), self.mechanism.to_owned(), self.iterations.to_string()]
+    }
+}
+
+#[derive(Serialize)]
+struct DeleteRow<'a> {
+    user: &'a str,
+    mechanism: &'static str,
+    /// False in a dry run.
+    deleted: bool,
+}
+
+impl Row for DeleteRow<'_> {
+    const HEADERS: &'static [&'static str] = &["user", "mechanism", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        let result = if self.deleted { "deleted" } else { "would be deleted" };
+        vec![self.user.to_owned(), self.mechanism.to_owned(), result.to_owned()]
+    }
+}
+
+#[derive(Serialize)]
+struct UserKey<'a> {
+    user: &'a str,
 }
 
 pub fn command() -> Subcommand {
@@ -111,28 +158,18 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let users = Vec::from_iter(args::unique(&args.user).into_iter().map(str::to_owned));
     let session = Session::open(ctx)?;
-    let mut report = OldReport::new(out, "users", &["user", "mechanism", "iterations"]);
+    let mut report = Report::new(out, "users");
     for (user, credentials) in session.block_on(session.client.admin().describe_users(&users))? {
         match credentials {
             Ok(credentials) => {
-                credentials.iter().for_each(|existing| add_row(&mut report, &user, *existing))
+                for credential in credentials {
+                    report.add(CredentialRow::new(&user, credential));
+                }
             }
-            Err(error) => report.fail(json!({ "user": user }), error),
+            Err(error) => report.fail(UserKey { user: &user }, error),
         }
     }
     report.finish()
-}
-
-fn add_row(report: &mut OldReport, user: &str, existing: ScramCredential) {
-    let object = json!({ "user": user, "mechanism": existing.mechanism.name(), "iterations": existing.iterations });
-    report.add(
-        vec![
-            user.to_owned(),
-            existing.mechanism.name().to_owned(),
-            existing.iterations.to_string(),
-        ],
-        object,
-    );
 }
 
 /// Sets a password. The user must not exist if `is_new` is set, and must exist otherwise.
@@ -140,7 +177,7 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
     let out = ctx.out;
     let user = args.user.as_str();
     let iterations = args.iterations;
-    if let Some(name) = user.strip_prefix("User:").filter(|_| is_new) {
+    if is_new && let Some(name) = user.strip_prefix("User:") {
         let failure = Failure::usage(format!(
             "invalid user name '{user}': the 'User:' prefix is only for ACL principals"
         ));
@@ -150,24 +187,19 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
     let existing = session.block_on(users::fetch_credentials(&admin, user))?;
-    match (is_new, existing.is_empty()) {
-        (true, false) => {
-            let failure = Failure::failed("user_exists", format!("user '{user}' already exists"));
-            return Err(failure
-                .hint(format!(
-                    "to change the password, run: klog user password {}",
-                    shell_quote(user)
-                ))
-                .into());
-        }
-        (false, true) => {
-            let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist"));
-            return Err(failure
-                .hint(format!("to create the user, run: klog user create {}", shell_quote(user)))
-                .into());
-        }
-        (true, true) | (false, false) => (),
+    if is_new && !existing.is_empty() {
+        let failure = Failure::failed("user_exists", format!("user '{user}' already exists"));
+        return Err(failure
+            .hint(format!("to change the password, run: klog user password {}", shell_quote(user)))
+            .into());
     }
+    if !is_new && existing.is_empty() {
+        let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist"));
+        return Err(failure
+            .hint(format!("to create the user, run: klog user create {}", shell_quote(user)))
+            .into());
+    }
+
     let password = new_password(user, Some(args.password_stdin))?;
     let credentials = users::new_credentials(&existing, args.mechanism, iterations);
     session.block_on(users::set_password(&admin, user, &credentials, &password, &out))?;
@@ -180,8 +212,10 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
             remaining.mechanism.name()
         ));
     }
-    let mut report = OldReport::new(out, "users", &["user", "mechanism", "iterations"]);
-    credentials.into_iter().for_each(|existing| add_row(&mut report, user, existing));
+    let mut report = Report::new(out, "users");
+    for credential in credentials {
+        report.add(CredentialRow::new(user, credential));
+    }
     report.finish()
 }
 
@@ -195,7 +229,8 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     if !dry_run {
         session.confirm(&format!("Delete {}?", users.join(", ")), args.confirm.yes)?;
     }
-    let mut report = OldReport::new(out, "users", &["user", "mechanism", "result"]);
+
+    let mut report = Report::new(out, "users");
     for user in users {
         match session.block_on(users::delete(&admin, user, only, dry_run)) {
             Ok(removed) if removed.is_empty() => {
@@ -204,21 +239,14 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
                     "unknown_user",
                     format!("user '{user}' does not exist{suffix}"),
                 );
-                report.fail(
-                    json!({ "user": user }),
-                    failure.hint("list users with 'klog user list'"),
-                );
+                report.fail(UserKey { user }, failure.hint("list users with 'klog user list'"));
             }
-            Ok(removed) => removed.iter().for_each(|mechanism| {
-                let object =
-                    json!({ "user": user, "mechanism": mechanism.name(), "deleted": !dry_run });
-                let result = if dry_run { "would be deleted" } else { "deleted" };
-                report.add(
-                    vec![user.to_owned(), or_dash(Some(mechanism)), result.to_owned()],
-                    object,
-                );
-            }),
-            Err(error) => report.fail(json!({ "user": user }), error),
+            Ok(removed) => {
+                for mechanism in removed {
+                    report.add(DeleteRow { user, mechanism: mechanism.name(), deleted: !dry_run });
+                }
+            }
+            Err(error) => report.fail(UserKey { user }, error),
         }
     }
     report.finish()

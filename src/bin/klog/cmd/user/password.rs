@@ -16,30 +16,24 @@ const PASSWORD_VARIABLE: &str = "KLOG_NEW_PASSWORD";
 /// Reads a new password. A prompt asks twice. `from_stdin` is the value of `--password-stdin`, or
 /// `None` if the subcommand has no such flag.
 pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Failure> {
-    let password = match (from_stdin == Some(true), std::env::var(PASSWORD_VARIABLE)) {
-        (true, _) => read_stdin_line()?,
-        (false, Ok(password)) => password,
-        (false, Err(_)) if io::stdin().is_terminal() && io::stderr().is_terminal() => {
-            let password = prompt(&format!("New password for {user}: "))?;
-            if prompt("Retype password: ")? != password {
-                return Err(Failure::failed(
-                    "password",
-                    "passwords do not match; nothing was changed",
-                ));
-            }
-            password
+    let password = if from_stdin == Some(true) {
+        read_stdin_line()?
+    } else if let Ok(password) = std::env::var(PASSWORD_VARIABLE) {
+        password
+    } else if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        let password = prompt(&format!("New password for {user}: "))?;
+        let retyped = prompt("Retype password: ")?;
+        if retyped != password {
+            return Err(Failure::failed("password", "passwords do not match; nothing was changed"));
         }
-        (false, Err(_)) => {
-            return Err(Failure::failed(
-                "password",
-                format!("cannot prompt for the password of '{user}': no terminal"),
-            )
-            .hint(format!(
-                "set {PASSWORD_VARIABLE} in the environment{}",
-                from_stdin.map_or("", |_| ", or use --password-stdin")
-            )));
-        }
+        password
+    } else {
+        let message = format!("cannot prompt for the password of '{user}': no terminal");
+        let flag = if from_stdin.is_some() { ", or use --password-stdin" } else { "" };
+        let hint = format!("set {PASSWORD_VARIABLE} in the environment{flag}");
+        return Err(Failure::failed("password", message).hint(hint));
     };
+
     if password.is_empty() {
         return Err(Failure::failed("password", format!("the password for '{user}' is empty")));
     }
@@ -70,6 +64,7 @@ fn prompt(question: &str) -> Result<String, Failure> {
     let is_interrupted = line.as_ref().is_ok_and(|line| guard.is_ended_by_interrupt(line));
     drop(guard);
     let _ = writeln!(io::stderr());
+
     if is_interrupted {
         signals::send_to_foreground(Signal::SIGINT);
         return Err(Failure::interrupted("interrupted; nothing was changed"));
