@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use klog::client::{Consumer, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
 use klog::cluster::{Cluster, ClusterError, Home, TemporaryCluster, named_by_environment};
 use klog::types::{BrokerId, TopicName};
-use serde_json::json;
+use serde::Serialize;
 
 use super::command::value_size;
 use super::{create_topic, delete_topic, for_each_value, lock};
@@ -55,6 +55,28 @@ struct Round {
     leader: BrokerId,
     stall: Duration,
     in_sync_after: Duration,
+}
+
+/// The result with `--json`.
+#[derive(Serialize)]
+struct FailoverResult<'a> {
+    rounds: Vec<RoundResult>,
+    paused_ms_median: u64,
+    paused_ms_max: u64,
+    acknowledged: usize,
+    refused: u64,
+    /// The first produce error.
+    reason: Option<&'a str>,
+    lost: usize,
+    doubled: usize,
+    in_order: bool,
+}
+
+#[derive(Serialize)]
+struct RoundResult {
+    leader: i32,
+    paused_ms: u64,
+    in_sync_after_ms: u64,
 }
 
 /// A local cluster with the topic to measure.
@@ -121,6 +143,7 @@ fn run(args: FailoverArgs, ctx: &Context) -> anyhow::Result<()> {
         .hint("select a local cluster with --name NAME")
         .into());
     }
+
     let mut bench = FailoverBench::open(args.name.as_deref(), ctx)?;
     let result = bench.measure(args.rounds, args.rate, args.size.max(NUMBER_BYTES), ctx.out);
     if bench.temporary.is_none() {
@@ -143,6 +166,7 @@ impl FailoverBench {
             let plan = temporary.plan(current_exe()?, REPLICAS, BTreeMap::new());
             runtime()?.block_on(interruptible(out, "starting the nodes", plan.up()))?;
         }
+
         let state = Cluster::peek(&home)?;
         if state.living().len() < REPLICAS {
             let message = format!(
@@ -157,6 +181,7 @@ impl FailoverBench {
                 )
                 .into());
         }
+
         let session = Session::open_parallel(session::config_for_brokers(
             ctx,
             &state.brokers(),
@@ -170,13 +195,8 @@ impl FailoverBench {
             configs: TOPIC_CONFIGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             ..NewTopic::default()
         };
-        Ok(FailoverBench {
-            home,
-            topic: create_topic(&session, topic)?,
-            session,
-            shutdown,
-            temporary,
-        })
+        let topic = create_topic(&session, topic)?;
+        Ok(FailoverBench { home, topic, session, shutdown, temporary })
     }
 
     fn measure(&mut self, rounds: u32, rate: u32, size: usize, out: Output) -> anyhow::Result<()> {
@@ -198,6 +218,7 @@ impl FailoverBench {
             })
         });
         let writer = self.session.block_on(producer.topic(&self.topic))?;
+
         let (stop_sender, stop_receiver) = mpsc::channel();
         let results = std::thread::scope(|scope| {
             let producer_thread = std::thread::Builder::new()
@@ -227,6 +248,7 @@ impl FailoverBench {
             });
             outcome.and(pushed).map(|()| results)
         });
+
         self.session.block_on(producer.close())?;
         let results = results?;
         let stored = self.read_back()?;
@@ -240,6 +262,7 @@ impl FailoverBench {
             partition.in_sync.len() >= REPLICAS && partition.leader.is_some()
         })?;
         self.wait_for_steady_writes(acks)?;
+
         let before = lock(acks).times.len();
         let leader = self.partition().and_then(|partition| partition.leader);
         let leader =
@@ -255,6 +278,7 @@ impl FailoverBench {
         let program = current_exe()?;
         self.with_cluster(async |cluster| cluster.start(&[leader], &program).await.map(drop))?;
         failover?;
+
         let times: Vec<Instant> =
             lock(acks).times.iter().skip(before.saturating_sub(1)).copied().collect();
         let stall = times
@@ -280,12 +304,8 @@ impl FailoverBench {
 
     /// Fetches the partition's current metadata. Returns `None` if the request fails.
     fn partition(&self) -> Option<PartitionInfo> {
-        self.session
-            .block_on(self.session.client.refresh_topic(&self.topic, false))
-            .ok()?
-            .partitions
-            .into_iter()
-            .next()
+        let found = self.session.block_on(self.session.client.refresh_topic(&self.topic, false));
+        found.ok()?.partitions.into_iter().next()
     }
 
     fn wait_for_partition(
@@ -344,6 +364,7 @@ impl FailoverBench {
         let mut consumer = self.session.enter(|| Consumer::new(&self.session.client));
         let positions: Vec<_> = tps.iter().map(|tp| (tp.clone(), Position::Earliest)).collect();
         self.session.block_on(consumer.assign(&positions))?;
+
         let mut stored = Vec::new();
         let started = Instant::now();
         while !ends.are_reached(&consumer) {
@@ -412,16 +433,24 @@ fn print_results(
     let last = stalls.len().saturating_sub(1);
     let median = stall_at(last / 2).midpoint(stall_at(last.div_ceil(2)));
     let longest = stall_at(last);
+
     if out.json {
-        let round = |round: &Round| {
-            json!({ "leader": round.leader.get(), "paused_ms": round.stall.as_millis() as u64,
-                "in_sync_after_ms": round.in_sync_after.as_millis() as u64 })
+        let round = |round: &Round| RoundResult {
+            leader: round.leader.get(),
+            paused_ms: round.stall.as_millis() as u64,
+            in_sync_after_ms: round.in_sync_after.as_millis() as u64,
         };
-        out.print_json(&json!({
-            "rounds": rounds.iter().map(round).collect::<Vec<_>>(), "paused_ms_median": median, "paused_ms_max": longest,
-            "acknowledged": acks.acknowledged.len(), "refused": acks.failed, "reason": acks.reason, "lost": lost,
-            "doubled": duplicated, "in_order": in_order,
-        }))?;
+        out.print_json(&FailoverResult {
+            rounds: rounds.iter().map(round).collect(),
+            paused_ms_median: median,
+            paused_ms_max: longest,
+            acknowledged: acks.acknowledged.len(),
+            refused: acks.failed,
+            reason: acks.reason.as_deref(),
+            lost,
+            doubled: duplicated,
+            in_order,
+        })?;
     } else {
         let order = if in_order { "in order" } else { "NOT in order" };
         out.line(format!(

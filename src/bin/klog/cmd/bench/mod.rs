@@ -3,6 +3,7 @@
 mod command;
 mod failover;
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use klog::client::{
 };
 use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
@@ -134,13 +135,17 @@ impl Bench {
         let mut config =
             session::config_with(ctx, CommandProperties { defaults, required: &required })?;
         // Flags override `-X`.
-        required.iter().try_for_each(|(key, value)| config.client.set(key, value))?;
+        for (key, value) in &required {
+            config.client.set(key, value)?;
+        }
+
         let session = Session::open_parallel(config)?;
         let shutdown = Shutdown::install(ctx.out)?;
         if let Some(topic) = named {
             session.block_on(session.client.refresh_topic(&topic, false))?;
             return Ok(Bench { session, topic, is_temporary: false, shutdown });
         }
+
         let topic = NewTopic {
             name: format!("klog-bench-{}", std::process::id()),
             partitions: args.partitions.or(Some(1)),
@@ -150,7 +155,8 @@ impl Bench {
             configs: [("cleanup.policy".to_owned(), "delete".to_owned())].into(),
             ..NewTopic::default()
         };
-        Ok(Bench { topic: create_topic(&session, topic)?, session, is_temporary: true, shutdown })
+        let topic = create_topic(&session, topic)?;
+        Ok(Bench { session, topic, is_temporary: true, shutdown })
     }
 
     /// Starts a producer that counts its delivery results. The tag of each record must be its
@@ -217,6 +223,7 @@ impl Bench {
                 }
             }
         }
+
         let stats = self.close(producer, &stats)?;
         progress.clear();
         let seconds = started.elapsed().as_secs_f64();
@@ -301,6 +308,80 @@ impl Bench {
         Ok(self.session.partitions(self.topic.as_str(), None)?)
     }
 
+    /// Fills a temporary topic, then consumes the topic from its start.
+    fn consume_records(&mut self, workload: &Workload, out: Output) -> anyhow::Result<Measurement> {
+        if self.is_temporary {
+            let filled = self.produce_records(workload, out)?;
+            if filled.failed > 0 {
+                return Ok(filled);
+            }
+        }
+
+        let tps = self.partitions()?;
+        let ends = self
+            .session
+            .watermarks_at(&tps, self.session.client.config().consumer.isolation)?
+            .require_all()?;
+        let total: i64 =
+            tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
+
+        let mut consumer = self.session.enter(|| Consumer::new(&self.session.client));
+        let started = Instant::now();
+        let positions: Vec<_> = tps.into_iter().map(|tp| (tp, Position::Earliest)).collect();
+        self.session.block_on(consumer.assign(&positions))?;
+        let mut progress = out.progress(
+            "consumed",
+            Some(workload.count.min(u64::try_from(total)?)),
+            Unit::Records,
+        );
+
+        let mut records = 0;
+        let mut bytes = 0;
+        let mut last_record = Instant::now();
+        while records < workload.count
+            && !ends.are_reached(&consumer)
+            && !self.shutdown.is_requested()
+        {
+            if let Some(event) = self.session.block_on(consumer.poll(Duration::from_millis(200)))? {
+                last_record = Instant::now();
+                for_each_value(event, |value| {
+                    records += 1;
+                    bytes += value.len() as u64;
+                    if records < workload.count {
+                        ControlFlow::Continue(())
+                    } else {
+                        ControlFlow::Break(())
+                    }
+                })?;
+                progress.set(records);
+            } else if last_record.elapsed() >= self.receive_timeout() {
+                let message = format!(
+                    "received {}, then nothing for {} s",
+                    count_of(records, "record"),
+                    self.receive_timeout().as_secs()
+                );
+                return Err(Failure::failed("timeout", message).into());
+            }
+        }
+        progress.clear();
+
+        if records == 0 && !self.shutdown.is_requested() {
+            return Err(Failure::failed(
+                "empty_topic",
+                format!("topic '{}' has no records", self.topic),
+            )
+            .into());
+        }
+        Ok(Measurement {
+            records,
+            failed: 0,
+            reason: None,
+            bytes,
+            seconds: started.elapsed().as_secs_f64(),
+            latencies: None,
+        })
+    }
+
     fn measure_latency(&mut self, workload: &Workload, out: Output) -> anyhow::Result<Measurement> {
         let payload = payload(workload.size);
         let started = Instant::now();
@@ -318,6 +399,7 @@ impl Bench {
                 for_each_value(event, |_| ControlFlow::Continue(()))?;
             }
         }
+
         let mut progress = out.progress("delivered", Some(workload.count), Unit::Records);
         let mut latencies = histogram()?;
         let mut pushed = 0;
@@ -327,8 +409,9 @@ impl Bench {
         let run_id = fastrand::u64(..).to_be_bytes();
         let pace_start = Instant::now();
         while received + lock(&stats).failed < workload.count && !self.shutdown.is_requested() {
-            let next =
-                |pushed| workload.due(pace_start, pushed).filter(|_| pushed < workload.count);
+            let next = |pushed| {
+                if pushed < workload.count { workload.due(pace_start, pushed) } else { None }
+            };
             let before = pushed;
             for due in (before..)
                 .map_while(next)
@@ -345,6 +428,7 @@ impl Bench {
             if pushed > before {
                 writer.send_now();
             }
+
             let wait = next(pushed).map_or(Duration::from_millis(200), |due| {
                 due.saturating_duration_since(Instant::now())
             });
@@ -354,7 +438,8 @@ impl Bench {
                         latencies.saturating_record(
                             micros(started).saturating_sub(u64::from_be_bytes(*sent)),
                         );
-                        (received, last_record) = (received + 1, Instant::now());
+                        received += 1;
+                        last_record = Instant::now();
                     }
                     ControlFlow::Continue(())
                 })?;
@@ -364,6 +449,7 @@ impl Bench {
                 break;
             }
         }
+
         let stats = self.close(producer, &stats)?;
         progress.clear();
         let lost = if self.shutdown.is_requested() {
@@ -409,83 +495,8 @@ fn consume(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         [("size", args.size.is_some()), ("compression", args.compression.is_some())],
     )?;
     let workload = Workload::new(args.count, args.size.unwrap_or(DEFAULT_VALUE_BYTES), None)?;
-    Bench::open(ctx, args.topic, &[("compression.type", args.compression)], &[])?.measure(
-        out,
-        "consumed",
-        |bench| {
-            if bench.is_temporary {
-                let filled = bench.produce_records(&workload, out)?;
-                if filled.failed > 0 {
-                    return Ok(filled);
-                }
-            }
-            let tps = bench.partitions()?;
-            let ends = bench
-                .session
-                .watermarks_at(&tps, bench.session.client.config().consumer.isolation)?
-                .require_all()?;
-            let total: i64 = tps
-                .iter()
-                .filter_map(|tp| ends.of(tp))
-                .map(|(start, end)| (end - start).get())
-                .sum();
-            let mut consumer = bench.session.enter(|| Consumer::new(&bench.session.client));
-            let started = Instant::now();
-            let positions: Vec<_> = tps.into_iter().map(|tp| (tp, Position::Earliest)).collect();
-            bench.session.block_on(consumer.assign(&positions))?;
-            let mut progress = out.progress(
-                "consumed",
-                Some(workload.count.min(u64::try_from(total)?)),
-                Unit::Records,
-            );
-            let mut records = 0;
-            let mut bytes = 0;
-            let mut last_record = Instant::now();
-            while records < workload.count
-                && !ends.are_reached(&consumer)
-                && !bench.shutdown.is_requested()
-            {
-                if let Some(event) =
-                    bench.session.block_on(consumer.poll(Duration::from_millis(200)))?
-                {
-                    last_record = Instant::now();
-                    for_each_value(event, |value| {
-                        records += 1;
-                        bytes += value.len() as u64;
-                        if records < workload.count {
-                            ControlFlow::Continue(())
-                        } else {
-                            ControlFlow::Break(())
-                        }
-                    })?;
-                    progress.set(records);
-                } else if last_record.elapsed() >= bench.receive_timeout() {
-                    let message = format!(
-                        "received {}, then nothing for {} s",
-                        count_of(records, "record"),
-                        bench.receive_timeout().as_secs()
-                    );
-                    return Err(Failure::failed("timeout", message).into());
-                }
-            }
-            progress.clear();
-            if records == 0 && !bench.shutdown.is_requested() {
-                return Err(Failure::failed(
-                    "empty_topic",
-                    format!("topic '{}' has no records", bench.topic),
-                )
-                .into());
-            }
-            Ok(Measurement {
-                records,
-                failed: 0,
-                reason: None,
-                bytes,
-                seconds: started.elapsed().as_secs_f64(),
-                latencies: None,
-            })
-        },
-    )
+    let bench = Bench::open(ctx, args.topic, &[("compression.type", args.compression)], &[])?;
+    bench.measure(out, "consumed", |bench| bench.consume_records(&workload, out))
 }
 
 fn latency(args: LatencyArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -510,9 +521,10 @@ fn for_each_value(event: Event, mut f: impl FnMut(&[u8]) -> ControlFlow<()>) -> 
             Ok(())
         }
         Event::Failed { error, .. } => Err(error.into()),
-        Event::Remade(tps) => {
-            tps.into_iter().try_for_each(|tp| Err(ClientError::Remade { tp }.into()))
-        }
+        Event::Remade(tps) => match tps.into_iter().next() {
+            Some(tp) => Err(ClientError::Remade { tp }.into()),
+            None => Ok(()),
+        },
         // These occur only in a group.
         Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => Ok(()),
     }
@@ -523,9 +535,9 @@ impl DeliveryStats {
         match deliveries.outcome() {
             Ok(_) => {
                 let now = micros(started);
-                deliveries
-                    .tags()
-                    .for_each(|sent| self.latencies.saturating_record(now.saturating_sub(sent)));
+                for sent in deliveries.tags() {
+                    self.latencies.saturating_record(now.saturating_sub(sent));
+                }
                 self.stored += deliveries.records_count();
             }
             Err(error) => {
@@ -546,6 +558,20 @@ struct Measurement {
     latencies: Option<Histogram<u64>>,
 }
 
+/// A [`Measurement`] as printed with `--json`.
+#[derive(Serialize)]
+struct BenchResult<'a> {
+    records: u64,
+    failed: u64,
+    reason: Option<&'a str>,
+    bytes: u64,
+    seconds: f64,
+    records_per_second: f64,
+    megabytes_per_second: f64,
+    /// The mean, the [`PERCENTILES`] and the maximum. Empty if no latency was measured.
+    latency_ms: BTreeMap<&'static str, f64>,
+}
+
 impl Measurement {
     fn print(&self, out: Output, verb: &str) -> anyhow::Result<()> {
         let per_second = |amount: f64| if self.seconds > 0.0 { amount / self.seconds } else { 0.0 };
@@ -561,13 +587,18 @@ impl Measurement {
             );
             latencies.push(("max", milliseconds(histogram.max())));
         }
+
         if out.json {
-            let fields: serde_json::Map<String, Value> =
-                latencies.iter().map(|(name, ms)| ((*name).to_owned(), json!(ms))).collect();
-            out.print_json(&json!({
-                "records": self.records, "failed": self.failed, "reason": self.reason, "bytes": self.bytes, "seconds": self.seconds,
-                "records_per_second": rate, "megabytes_per_second": megabytes, "latency_ms": fields,
-            }))?;
+            out.print_json(&BenchResult {
+                records: self.records,
+                failed: self.failed,
+                reason: self.reason.as_deref(),
+                bytes: self.bytes,
+                seconds: self.seconds,
+                records_per_second: rate,
+                megabytes_per_second: megabytes,
+                latency_ms: latencies.into_iter().collect(),
+            })?;
         } else {
             let records = count_of(self.records, "record");
             out.line(format!(
@@ -580,6 +611,7 @@ impl Measurement {
                 out.line(format!("latency in ms: {}", fields.join(", ")))?;
             }
         }
+
         match (self.failed, self.reason.as_deref()) {
             (0, None) => return Ok(()),
             _ if out.json => (),

@@ -47,7 +47,7 @@ pub struct ProduceArgs {
     /// Partitioner [default: murmur2]
     ///
     /// The default matches the Java client; kcat uses consistent_random.
-    #[arg(long, value_name = "NAME", value_parser = ["murmur2", "consistent", "consistent_random", "fnv1a", "random", "sticky"])]
+    #[arg(long, value_name = "NAME", value_parser = PARTITIONERS)]
     pub partitioner: Option<String>,
     /// Compression: none, gzip, snappy, lz4 or zstd
     ///
@@ -92,7 +92,8 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "FIELD", value_parser = args::non_empty, hide_short_help = true)]
     pub timestamp_field: Option<String>,
     /// With --input, copy this field to a header (repeatable)
-    #[arg(long, value_name = "[NAME=]FIELD", value_parser = args::non_empty, hide_short_help = true)]
+    #[arg(long, value_name = "[NAME=]FIELD", value_parser = args::non_empty)]
+    #[arg(hide_short_help = true)]
     pub header_field: Vec<String>,
     /// Encode values: FILE, SUBJECT[:VERSION] or id:N
     ///
@@ -110,12 +111,14 @@ pub struct ProduceArgs {
     /// Decimal mark of CSV numbers: point or comma
     ///
     /// By default, the file's unambiguous numbers decide.
-    #[arg(long, value_name = "MARK", hide_short_help = true, value_parser = args::choice(DECIMAL_MARKS))]
+    #[arg(long, value_name = "MARK", hide_short_help = true)]
+    #[arg(value_parser = args::choice(DECIMAL_MARKS))]
     pub decimal_mark: Option<DecimalMark>,
     /// Order of CSV dates such as 2/3/2026: dmy or mdy
     ///
     /// By default, the file's unambiguous dates decide.
-    #[arg(long, value_name = "ORDER", hide_short_help = true, value_parser = args::choice(DATE_ORDERS))]
+    #[arg(long, value_name = "ORDER", hide_short_help = true)]
+    #[arg(value_parser = args::choice(DATE_ORDERS))]
     pub date_order: Option<DateOrder>,
     /// Zone of CSV timestamps without a UTC offset
     ///
@@ -156,7 +159,8 @@ pub struct ProduceArgs {
     ///
     /// P is the partition count and RF the replication factor. Also applies to topics named in the
     /// input.
-    #[arg(long, value_name = "P[:RF]", num_args = 0..=1, require_equals = true, default_missing_value = "", value_parser = parse_create)]
+    #[arg(long, value_name = "P[:RF]", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "", value_parser = parse_create)]
     pub create: Option<CreateSpec>,
     /// Save failed records to FILE as JSON lines
     ///
@@ -196,6 +200,8 @@ pub struct CreateSpec {
     pub replicas: Option<i16>,
 }
 
+const PARTITIONERS: [&str; 6] =
+    ["murmur2", "consistent", "consistent_random", "fnv1a", "random", "sticky"];
 const DECIMAL_MARKS: &[(&str, DecimalMark)] =
     &[("point", DecimalMark::Point), ("comma", DecimalMark::Comma)];
 const DATE_ORDERS: &[(&str, DateOrder)] =

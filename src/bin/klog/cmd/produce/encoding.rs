@@ -28,14 +28,13 @@ impl RecordEncoder {
     /// Fetches or registers the schemas. Returns `None` if the flags name none.
     pub fn new(options: &Options, ctx: &Context) -> anyhow::Result<Option<RecordEncoder>> {
         let encoder = |part: RecordPart, selector: &Option<String>, scalars| {
-            let serializer =
-                selector.as_ref().map(|selector| serializer(selector, part, options, ctx));
-            anyhow::Ok(PartEncoder {
-                part,
-                serializer: serializer.transpose().context(format!("--{part}-schema"))?,
-                scalars,
-                buffer: Vec::new(),
-            })
+            let serializer = match selector {
+                Some(selector) => Some(
+                    serializer(selector, part, options, ctx).context(format!("--{part}-schema"))?,
+                ),
+                None => None,
+            };
+            anyhow::Ok(PartEncoder { part, serializer, scalars, buffer: Vec::new() })
         };
         let scalars = if matches!(options.framing, Framing::Csv(_) | Framing::Tsv(_)) {
             Scalars::CsvCells
@@ -90,26 +89,28 @@ fn serializer(
     let url = options.registry.as_deref();
     // A subject such as `hi` is also a pack string, so here those must start with a byte order.
     let is_ambiguous = selector.chars().all(|letter| "bBhHiIqQcs".contains(letter));
-    if let Some(primitive) = Primitive::parse(selector).filter(|_| !is_ambiguous) {
+    if !is_ambiguous && let Some(primitive) = Primitive::parse(selector) {
         return Ok(Serializer::primitive(primitive));
     }
+
     let subject = options.topic.as_ref().map(|topic| part.subject(topic.as_str()));
     let Some(file) = FileSelector::parse(selector) else {
-        return Ok(Serializer::registered(
-            &registry::require(ctx, url)?,
-            selector,
-            subject.as_deref(),
-        )
-        .map_err(Failure::from)?);
+        let registry = registry::require(ctx, url)?;
+        let serializer = Serializer::registered(&registry, selector, subject.as_deref());
+        return Ok(serializer.map_err(Failure::from)?);
     };
-    let serializer = match (if file.is_bare { None } else { registry::find(ctx, url)? }, subject) {
-        (None, _) => Serializer::bare(&file).inspect(|_| {
-            if !file.is_bare {
+
+    let registry = if file.is_bare { None } else { registry::find(ctx, url)? };
+    let serializer = match (registry, subject) {
+        (None, _) => {
+            let serializer = Serializer::bare(&file);
+            if serializer.is_ok() && !file.is_bare {
                 out.info(format!(
                     "no schema registry is configured, so {part}s are written without a schema id"
                 ));
             }
-        }),
+            serializer
+        }
         // Subjects of imports are named like files.
         (Some(registry), _) if !file.path.exists() => {
             Serializer::registered(&registry, selector, None).map_err(|error| match error {
@@ -121,15 +122,13 @@ fn serializer(
             })
         }
         (Some(registry), Some(subject)) => {
-            Serializer::register(&registry, &subject, &file).map(|(serializer, added)| {
-                added.inspect(|id| {
-                    out.info(format!(
-                        "registered {} under subject '{subject}' with id {id}",
-                        file.path.display()
-                    ))
-                });
-                serializer
-            })
+            let (serializer, added) =
+                Serializer::register(&registry, &subject, &file).map_err(Failure::from)?;
+            if let Some(id) = added {
+                let path = file.path.display();
+                out.info(format!("registered {path} under subject '{subject}' with id {id}"));
+            }
+            Ok(serializer)
         }
         (Some(_), None) => {
             let failure = Failure::usage(format!(

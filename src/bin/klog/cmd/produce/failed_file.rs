@@ -62,6 +62,7 @@ impl FailedFile {
         }) {
             return Err(io::Error::other("the file was replaced while it was being opened"));
         }
+
         let is_old = old.is_some();
         let path = old.as_ref().map_or(path, |(_, target)| target);
         // The file may be the stdout pipe, where only writes up to `PIPE_BUF` are atomic.
@@ -80,7 +81,10 @@ impl FailedFile {
     pub fn append(&mut self, line: &[u8]) {
         self.may_be_unread |=
             matches!(self.previous, PreviousFile::InPlace) && is_piped(&self.input, true);
-        self.try_step(|failed| failed.rotate().and_then(|()| failed.file.write_all(line)));
+        self.try_step(|failed| {
+            failed.rotate()?;
+            failed.file.write_all(line)
+        });
     }
 
     /// Writes the buffered lines, because the process may be killed at any time.
@@ -131,16 +135,27 @@ impl FailedFile {
         let free = names
             .map(|name| self.path.with_added_extension(name))
             .find(|backup| backup.symlink_metadata().is_err());
-        let backup = free.filter(|backup| fs::rename(&self.path, backup).is_ok());
+
+        let mut backup = None;
+        if let Some(free) = free {
+            let renamed = fs::rename(&self.path, &free);
+            if renamed.is_ok() {
+                backup = Some(free);
+            }
+        }
         if backup.is_none() {
             let _ = fs::remove_file(&self.path);
         }
+
         let file =
             File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path);
         // If the new file cannot be created, restore the old name. The next line tries again.
-        self.file = BufWriter::new(file.inspect_err(|_| {
-            backup.iter().for_each(|backup| _ = fs::rename(backup, &self.path))
-        })?);
+        if file.is_err()
+            && let Some(backup) = &backup
+        {
+            let _ = fs::rename(backup, &self.path);
+        }
+        self.file = BufWriter::new(file?);
         self.previous = backup.map_or(PreviousFile::Nothing, PreviousFile::Renamed);
         Ok(())
     }
@@ -157,7 +172,10 @@ fn resolve_links(path: &Path) -> Option<PathBuf> {
             .and_then(|dir| dir.canonicalize().ok())
             .is_some_and(|dir| klog::os::sys::is_per_process(&dir))
     };
-    hops.last().filter(|_| !hops.iter().any(is_descriptor)).cloned()
+    if hops.iter().any(is_descriptor) {
+        return None;
+    }
+    hops.last().cloned()
 }
 
 /// Returns true if the file has more than `count` lines, or cannot be opened.

@@ -44,17 +44,21 @@ pub struct InputStats {
 
 impl InputStats {
     fn warn_once(&mut self, warnings: impl IntoIterator<Item = impl AsRef<str>>, out: Output) {
-        warnings
-            .into_iter()
-            .filter(|text| self.warnings_shown.insert(text.as_ref().to_owned()))
-            .for_each(|text| out.info(text));
+        for text in warnings {
+            let is_new = self.warnings_shown.insert(text.as_ref().to_owned());
+            if is_new {
+                out.info(text);
+            }
+        }
     }
 
     pub fn progress(&self, is_ok: bool) -> InputProgress {
-        match is_ok && !(self.is_interrupted || self.is_incomplete || self.has_read_error) {
-            true => InputProgress::Complete(self.records),
-            false if self.records == 0 => InputProgress::Nothing,
-            false => InputProgress::Partial,
+        if is_ok && !(self.is_interrupted || self.is_incomplete || self.has_read_error) {
+            InputProgress::Complete(self.records)
+        } else if self.records == 0 {
+            InputProgress::Nothing
+        } else {
+            InputProgress::Partial
         }
     }
 }
@@ -70,25 +74,20 @@ pub fn read_inputs(
     let is_text = options.framing.is_text();
     let files = match &options.input {
         Input::Stdin => {
-            let read_error = read_source(
-                &options.framing,
-                &mut Source::stdin(is_text, shutdown)?,
-                sink,
-                tracker,
-                stats,
-                out,
-            )?;
-            // If some input was read, continue to the summary so that it reports those records.
-            return read_error.map_or(Ok(()), |error| {
-                if stats.bytes > 0 {
-                    handle_read_error(error, options, tracker, stats)
-                } else {
-                    Err(error)
-                }
-            });
+            let read_error = {
+                let mut source = Source::stdin(is_text, shutdown)?;
+                read_source(&options.framing, &mut source, sink, tracker, stats, out)?
+            };
+            return match read_error {
+                None => Ok(()),
+                // If some input was read, continue to the summary so that it reports those records.
+                Some(error) if stats.bytes > 0 => handle_read_error(error, options, tracker, stats),
+                Some(error) => Err(error),
+            };
         }
         Input::Files(files) => files,
     };
+
     for (index, path) in files.iter().enumerate() {
         let name = || path.display().to_string();
         tracker.start_file(stats.records + 1, name());
@@ -153,6 +152,7 @@ fn read_source(
     if framing.can_parse_ahead() && !sink.has_rate() {
         source.read_whole_chunks();
     }
+
     let parser = RecordParser::new(framing).with_schema(sink.table_schema());
     let mut feeder =
         Feeder { framing, parser, sink, tracker, stats, progress, run, read: 0, parsed_len: 0 };
@@ -166,13 +166,19 @@ fn read_source(
             }
         };
         sink.check()?;
+
         if *read == 0 && source.is_avro() {
             if let Err(reason) = parser.expect_avro_records() {
                 return Ok(Some(Failure::failed("bad_input", reason).into()));
             }
-            stats.warn_once(sink.value_schema().is_none().then_some(AVRO_AS_JSON), out);
+            if sink.value_schema().is_none() {
+                stats.warn_once([AVRO_AS_JSON], out);
+            }
         }
-        stats.warn_once(framing.encoding_warning(source.bytes()).filter(|_| *read == 0), out);
+        if *read == 0 {
+            stats.warn_once(framing.encoding_warning(source.bytes()), out);
+        }
+
         let stop = feeder.feed_buffer(source, filled == FillResult::End)?;
         let Feeder { parser, sink, stats, progress, read, parsed_len, .. } = &mut feeder;
         *read += *parsed_len as u64;
@@ -180,12 +186,15 @@ fn read_source(
         source.consume(std::mem::take(parsed_len));
         progress.set(source.position(*read));
         stats.warn_once(parser.warnings(), out);
+
         match stop {
             Stop::NeedsInput => (),
             Stop::Unreadable(failure) => return Ok(Some(failure.into())),
             Stop::Signal => {
                 stats.is_incomplete |= !source.bytes().is_empty();
-                filled = if filled == FillResult::End { filled } else { FillResult::Interrupted };
+                if filled != FillResult::End {
+                    filled = FillResult::Interrupted;
+                }
             }
         }
         match filled {
@@ -264,19 +273,17 @@ impl Feeder<'_, '_> {
                 pieces,
                 PARALLEL_BYTES_MAX / PIECE_BYTES,
                 &parse,
-                &mut |(end, ahead)| {
-                    self.feed(source, end, at_end, ahead)
-                        .transpose()
-                        .map_or(ControlFlow::Continue(()), ControlFlow::Break)
+                &mut |(end, ahead)| match self.feed(source, end, at_end, ahead).transpose() {
+                    Some(stop) => ControlFlow::Break(stop),
+                    None => ControlFlow::Continue(()),
                 },
             );
             if let ControlFlow::Break(stop) = flow {
                 return stop;
             }
         }
-        Ok(self
-            .feed(source, usize::MAX, at_end, ParsedAhead::default())?
-            .unwrap_or(Stop::NeedsInput))
+        let stop = self.feed(source, usize::MAX, at_end, ParsedAhead::default())?;
+        Ok(stop.unwrap_or(Stop::NeedsInput))
     }
 
     /// Handles the records that start before `end`. An invalid record is reported and skipped if
@@ -294,7 +301,7 @@ impl Feeder<'_, '_> {
         while *parsed_len < end {
             let rest = &bytes[*parsed_len..];
             let line = parser.line(rest);
-            let mut next_number = || {
+            let mut count_record = || {
                 stats.records += 1;
                 if let Some(next) = line.and_then(|line| run.break_at(stats.records, line)) {
                     *run = next;
@@ -302,6 +309,7 @@ impl Feeder<'_, '_> {
                 }
                 stats.records
             };
+
             match parser.step_at(bytes, *parsed_len, at_end, &mut ahead) {
                 Ok(ParseStep::Record(_, consumed))
                     if source.is_truncated_within(*read + *parsed_len as u64, consumed) =>
@@ -310,15 +318,15 @@ impl Feeder<'_, '_> {
                         "the terminal truncates lines at {} bytes; use a pipe or -l FILE",
                         TERMINAL_LINE_BYTES_MAX
                     );
-                    tracker.reject_input(next_number(), &rest[..consumed], &reason);
+                    tracker.reject_input(count_record(), &rest[..consumed], &reason);
                     *parsed_len += consumed;
                 }
                 Ok(ParseStep::Record(parsed, consumed)) => {
                     *parsed_len += consumed;
-                    sink.push(&parsed, &rest[..consumed], next_number(), source.shutdown())?;
+                    sink.push(&parsed, &rest[..consumed], count_record(), source.shutdown())?;
                 }
                 Ok(ParseStep::Skip(consumed)) => {
-                    next_number();
+                    count_record();
                     *parsed_len += consumed;
                 }
                 Ok(ParseStep::Padding(consumed)) => *parsed_len += consumed,
@@ -329,16 +337,17 @@ impl Feeder<'_, '_> {
                         .iter()
                         .take_while(|byte| framing.is_text() && b"\r\n".contains(byte))
                         .count();
-                    tracker.reject_input(next_number(), &rest[start..consumed], &reason);
+                    tracker.reject_input(count_record(), &rest[start..consumed], &reason);
                     *parsed_len += consumed;
                 }
                 Err(InputError { reason, consumed: None }) => {
                     let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
-                    let message =
-                        format!("{line}record {}: {reason}; stopped reading", next_number());
+                    let number = count_record();
+                    let message = format!("{line}record {number}: {reason}; stopped reading");
                     return Ok(Some(Stop::Unreadable(Failure::failed("bad_input", message))));
                 }
             }
+
             if sink.is_paced() {
                 sink.check()?;
                 progress.set(source.position(*read + *parsed_len as u64));

@@ -20,7 +20,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klog::client::{Acks, Client, ClientError, RetryStatus, Topics};
-use serde_json::json;
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
@@ -48,6 +49,22 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Retriable broker errors are reported after this many checks without progress.
 const STALLED_CHECKS_MIN: u32 = 3;
 
+/// The result with `--json`.
+#[derive(Serialize)]
+struct Summary {
+    records: u64,
+    /// The size of the input.
+    bytes: u64,
+    failed: u64,
+    /// The failed records that were not acknowledged, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    may_be_stored: Option<u64>,
+    seconds: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transactions: Option<u64>,
+    errors: Vec<Value>,
+}
+
 fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let options = Options::new(args, out.json)?;
@@ -55,7 +72,9 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     // depends on `--acks`, not on the profile's `acks`.
     let mut required: Vec<(&str, &str)> =
         options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
-    required.extend(TRANSACTION_PROPERTIES.iter().filter(|_| options.txn.is_some()));
+    if options.txn.is_some() {
+        required.extend(TRANSACTION_PROPERTIES);
+    }
     let mut config =
         session::config_with(ctx, CommandProperties { defaults: DEFAULTS, required: &required })?;
     for (key, value) in &options.properties {
@@ -66,15 +85,18 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
             .hint("--report needs --acks 1 or all")
             .into());
     }
-    options.warnings().for_each(|warning| out.info(warning));
+    for warning in options.warnings() {
+        out.info(warning);
+    }
+
     let acks = config.client.producer.acks;
     let session = Session::open_parallel(config)?;
     let encoder = RecordEncoder::new(&options, ctx)?;
-    let stdout = (options.tee.is_some() || options.report.is_some())
-        .then(|| BackgroundStdout::start(out))
-        .transpose()?;
+    let writes_stdout = options.tee.is_some() || options.report.is_some();
+    let stdout = if writes_stdout { Some(BackgroundStdout::start(out)?) } else { None };
     let tracker = DeliveryTracker::new(&options, stdout.clone(), out)?;
     let mut sink = Sink::new(&session, &options, encoder, tracker.clone(), stdout.clone(), out)?;
+
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = Shutdown::install_fd(out)?;
     session.enter(|| {
@@ -96,6 +118,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
             ))
         });
     }
+
     let started = Instant::now();
     let mut stats = InputStats::default();
     let result = read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out);
@@ -105,6 +128,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
     // Records that were read before an input error are still delivered.
     let result = sink.close().and(result);
+
     if stats.is_incomplete && options.txn.is_none() {
         let message = format!(
             "interrupted before the end of the input: nothing after record {} was stored",
@@ -114,7 +138,11 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     // Write the `--failed` file even after an error.
     let written = tracker.finish(stats.progress(result.is_ok()));
-    let is_stdout_ok = stdout.as_ref().is_none_or(BackgroundStdout::finish);
+    let is_stdout_ok = match &stdout {
+        Some(stdout) => stdout.finish(),
+        None => true,
+    };
+
     // If some records were stored, print the summary with the error. Otherwise the user would
     // produce them again.
     match result {
@@ -153,14 +181,16 @@ fn print_summary(
     let unconfirmed = tracker.unconfirmed();
     let rate = if seconds > 0.0 { stored as f64 / seconds } else { 0.0 };
     if out.json {
-        let mut object = json!({ "records": stored, "bytes": bytes_len, "failed": failed, "seconds": seconds, "errors": tracker.errors() });
-        if unconfirmed > 0 {
-            object["may_be_stored"] = json!(unconfirmed);
-        }
-        if let Some(transactions) = transactions {
-            object["transactions"] = json!(transactions);
-        }
-        out.print_json(&object)?;
+        let errors = tracker.take_errors();
+        out.print_json(&Summary {
+            records: stored,
+            bytes: bytes_len,
+            failed,
+            may_be_stored: Some(unconfirmed).filter(|count| *count > 0),
+            seconds,
+            transactions,
+            errors,
+        })?;
     } else {
         let committed = match transactions {
             None => String::new(),
@@ -201,8 +231,10 @@ async fn warn_when_stalled(
         tokio::time::sleep(STALL_CHECK_INTERVAL).await;
         let settled = tracker.settled_if_pending();
         let partition_error = setback.stall_cause();
-        let has_progress =
-            settled.is_none() || settled != std::mem::replace(&mut previous, settled);
+        let has_progress = settled.is_none() || settled != previous;
+        if settled.is_some() {
+            previous = settled;
+        }
         stalled_checks = if has_progress { 0 } else { stalled_checks + 1 };
         if has_progress && partition_error.is_none() {
             has_warned = false;
@@ -211,6 +243,7 @@ async fn warn_when_stalled(
         if has_warned {
             continue;
         }
+
         let metadata = client.metadata(Topics::None).await;
         let text = match (metadata, partition_error, setback.last_error()) {
             // The stall may have ended during the request.

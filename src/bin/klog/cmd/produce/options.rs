@@ -106,6 +106,7 @@ impl Options {
                 .hint("usage: klog produce TOPIC")
                 .into());
         }
+
         let report =
             args.report.as_ref().map(|format| OutputFormat::parse(format, b"")).transpose()?;
         if report.as_ref().is_some_and(OutputFormat::needs_record) {
@@ -122,6 +123,7 @@ impl Options {
         if args.rate == Some(0) {
             return Err(Failure::usage("--rate must be at least 1").into());
         }
+
         let partition = |number: i32| {
             PartitionIndex::new(number).ok_or_else(|| {
                 Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0"))
@@ -177,8 +179,9 @@ fn check_outputs(args: &ProduceArgs, input: &Input, json: bool) -> Result<(), Fa
         );
         return Err(Failure::usage(message).hint("choose another file"));
     }
-    if let Some(flag) =
-        writers.first().filter(|_| !json && input.includes(output::stream_metadata(&io::stdout())))
+    if !json
+        && let Some(flag) = writers.first()
+        && input.includes(output::stream_metadata(&io::stdout()))
     {
         let message = format!(
             "{flag} writes to stdout, which is also the input file: this would loop forever"
@@ -227,6 +230,7 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
         }
         _ => {}
     }
+
     let fields = field_mapping(args);
     let delimiter = |bytes: &Option<Vec<u8>>| {
         bytes
@@ -264,7 +268,7 @@ fn locale(args: &ProduceArgs, framing: &Framing) -> Result<CellLocale, Failure> 
         ("--date-order", args.date_order.is_some()),
         ("--time-zone", args.time_zone.is_some()),
     ]);
-    if let Some(flag) = flags.first().filter(|_| !has_typed_cells) {
+    if !has_typed_cells && let Some(flag) = flags.first() {
         return Err(Failure::usage(format!(
             "{flag} requires --input csv or tsv, and --value-schema"
         ))

@@ -54,18 +54,13 @@ impl Origins {
     }
 
     pub fn file(&self, number: u64) -> Option<&str> {
-        Some(
-            &self.files
-                [self.files.partition_point(|(first, _)| *first <= number).checked_sub(1)?]
-            .1,
-        )
+        let index = self.files.partition_point(|(first, _)| *first <= number).checked_sub(1)?;
+        Some(&self.files[index].1)
     }
 
     pub fn line(&self, number: u64) -> Option<u64> {
-        Some(
-            self.runs[self.runs.partition_point(|run| run.number <= number).checked_sub(1)?]
-                .line_of(number),
-        )
+        let index = self.runs.partition_point(|run| run.number <= number).checked_sub(1)?;
+        Some(self.runs[index].line_of(number))
     }
 
     /// Returns, for example, `orders.csv: line 7, record 5`. On stdin, a line equal to the record

@@ -120,6 +120,7 @@ impl<'a> Sink<'a> {
             }
             None => session.block_on(async { Producer::new(&session.client, on_delivery) }),
         };
+
         let mut sink = Sink {
             session,
             options,
@@ -148,6 +149,7 @@ impl<'a> Sink<'a> {
             open_records: 0,
             committed: Committed::default(),
         };
+
         if let Some(topic) = &options.topic {
             sink.fixed_writer = Some(sink.writers.open(&sink.producer, topic)?);
         }
@@ -223,10 +225,11 @@ impl<'a> Sink<'a> {
         if let Some(encoder) = &self.encoder {
             headers.to_mut().retain(|header| !encoder.replaces(header));
         }
-        let input_partition = parsed
-            .partition
-            .filter(|_| !self.options.has_partitioner)
-            .and_then(PartitionIndex::new);
+        let input_partition = if self.options.has_partitioner {
+            None
+        } else {
+            parsed.partition.and_then(PartitionIndex::new)
+        };
         let partition = self.options.partition.or(input_partition);
         let timestamp = self.options.timestamp.or(parsed.timestamp.map(WallMs));
         let mut record = NewRecord {
@@ -236,6 +239,7 @@ impl<'a> Sink<'a> {
             timestamp,
             partition,
         };
+
         if let Some(encoder) = &mut self.encoder
             && let Err(reason) = encoder.encode(&mut record)
         {
@@ -253,6 +257,7 @@ impl<'a> Sink<'a> {
         if partition.is_none() && record.key.is_some() {
             self.writers.record_key_partitioning();
         }
+
         let topic = self.options.topic.as_ref().map(TopicName::as_str).or(parsed.topic.as_deref());
         let writer = match (&mut self.fixed_writer, topic) {
             (Some(writer), _) => Ok(writer),
@@ -268,17 +273,24 @@ impl<'a> Sink<'a> {
                 return Ok(());
             }
         };
-        if let Some(time) = timestamp.filter(|time| self.retention_check_range.contains(time))
-            && let Some(text) =
-                self.retention.check(None, (self.session.endpoint(), writer.topic()), time)
-        {
-            self.out.info(format!(
-                "topic {text}{}",
-                if self.options.topic.is_none() { "; other topics were not checked" } else { "" }
-            ));
-            // Checking more topics would cost a request each and repeat the notice.
-            self.retention_check_range.end = self.retention_check_range.start;
+
+        if let Some(time) = timestamp.filter(|time| self.retention_check_range.contains(time)) {
+            let notice =
+                self.retention.check(None, (self.session.endpoint(), writer.topic()), time);
+            if let Some(text) = notice {
+                self.out.info(format!(
+                    "topic {text}{}",
+                    if self.options.topic.is_none() {
+                        "; other topics were not checked"
+                    } else {
+                        ""
+                    }
+                ));
+                // Checking more topics would cost a request each and repeat the notice.
+                self.retention_check_range.end = self.retention_check_range.start;
+            }
         }
+
         if let Some(rate_limiter) = &mut self.rate_limiter {
             rate_limiter.on_send(Instant::now());
         }
@@ -286,18 +298,16 @@ impl<'a> Sink<'a> {
         let pushed = loop {
             match writer.push(&record, tag) {
                 Err(PushError::Full { bytes_len }) if self.options.txn.is_some() => {
-                    self.session
-                        .block_on(
-                            shutdown
-                                .run_until_requested(self.producer.wait_for_capacity(bytes_len)),
-                        )
-                        .ok_or_else(interrupted_in_flight)?;
+                    let capacity = self.producer.wait_for_capacity(bytes_len);
+                    let waited = self.session.block_on(shutdown.run_until_requested(capacity));
+                    waited.ok_or_else(interrupted_in_flight)?;
                 }
                 // Outside a transaction, a record that was read is delivered even after a signal.
                 Err(PushError::Full { .. }) => break writer.push_blocking(&record, tag),
                 pushed => break pushed,
             }
         };
+
         if self.checks_key_partitions
             && let (Ok(_), Some(kept), Some(key)) = (&pushed, partition, record.key)
             && let Some(of_key) = self
@@ -316,6 +326,7 @@ impl<'a> Sink<'a> {
                 writer.topic()
             ));
         }
+
         match pushed {
             Ok(_) => self.tracker.count_sent(),
             Err(PushError::NoPartition { tp, partitions_count })
@@ -329,9 +340,8 @@ impl<'a> Sink<'a> {
                     return self.send(parsed, input, number, shutdown);
                 }
                 let mut failure = Failure::failed("not_stored", error.to_string());
-                if self.options.partition.is_none()
-                    && !std::mem::replace(&mut self.has_shown_partition_hint, true)
-                {
+                if self.options.partition.is_none() && !self.has_shown_partition_hint {
+                    self.has_shown_partition_hint = true;
                     failure = failure.hint(MISSING_PARTITION_HINT);
                 }
                 self.tracker.reject(number, topic, &record, failure);
@@ -345,6 +355,7 @@ impl<'a> Sink<'a> {
                 );
             }
         }
+
         if let Some(end) = &self.options.tee {
             self.tee_buffer.extend_from_slice(value.unwrap_or_default());
             self.tee_buffer.extend_from_slice(end);
@@ -396,14 +407,18 @@ impl<'a> Sink<'a> {
         shutdown: &ShutdownFd,
     ) -> anyhow::Result<()> {
         let Some(txn) = &self.options.txn else { return input_result };
-        let interrupted = || Failure::interrupted("interrupted before the end of the input");
-        let result = input_result.and_then(|()| match (is_interrupted, self.is_open) {
-            (true, _) => Err(interrupted().into()),
-            (false, true) => self.commit(shutdown),
+        let result = if input_result.is_err() {
+            input_result
+        } else if is_interrupted {
+            Err(Failure::interrupted("interrupted before the end of the input").into())
+        } else if self.is_open {
+            self.commit(shutdown)
+        } else {
             // Records may have been rejected since the last commit, outside any transaction.
-            (false, false) => self.check(),
-        });
+            self.check()
+        };
         let Err(error) = result else { return Ok(()) };
+
         let earlier = match self.committed {
             Committed { transactions: 0, .. } => String::new(),
             Committed { transactions, records } => {
@@ -418,6 +433,7 @@ impl<'a> Sink<'a> {
             let failure = error::classify(&error);
             return Err(Failure { message: failure.message + &earlier, ..failure }.into());
         }
+
         let mut failure =
             self.tracker.take_transaction_failure().unwrap_or_else(|| error::classify(&error));
         if [ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidTxnState]
@@ -426,7 +442,10 @@ impl<'a> Sink<'a> {
         {
             failure = failure.hint(TRANSACTION_ENDED_HINT);
         }
-        let state = match self.is_open.then(|| self.session.block_on(self.producer.abort())) {
+
+        let aborted =
+            if self.is_open { Some(self.session.block_on(self.producer.abort())) } else { None };
+        let state = match aborted {
             None => "was not open".to_owned(),
             // The producer that fenced this one has aborted the transaction.
             Some(Ok(()) | Err(ClientError::Fenced { .. })) => {

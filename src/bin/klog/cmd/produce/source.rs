@@ -82,9 +82,9 @@ impl Read for PolledFile<'_> {
         {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        (&*self.file)
-            .read(buffer)
-            .inspect(|count| self.has_ended = self.may_block && *count == 0 && !buffer.is_empty())
+        let count = (&*self.file).read(buffer)?;
+        self.has_ended = self.may_block && count == 0 && !buffer.is_empty();
+        Ok(count)
     }
 }
 
@@ -231,6 +231,7 @@ impl<'a> Source<'a> {
         self.reserve(bytes_max);
         let is_long = self.to >= CHUNK_BYTES;
         let mut filled = self.fill_once(wait_ms, on_wait)?;
+
         while self.reads_whole_chunks && filled == FillResult::More && self.to < CHUNK_BYTES {
             match self.read() {
                 Ok(Some(next)) => filled = next,
@@ -241,9 +242,13 @@ impl<'a> Source<'a> {
                 }
             }
         }
+
         // The parser rescans an incomplete record from its start, and a pipe yields 64 KiB per
         // read. Parsing a long record after every read would take quadratic time.
-        let Some(started) = is_long.then(Instant::now) else { return Ok(filled) };
+        if !is_long {
+            return Ok(filled);
+        }
+        let started = Instant::now();
         while filled == FillResult::More
             && self.to < self.buffer.len()
             && let Some(remaining) =
@@ -251,11 +256,13 @@ impl<'a> Source<'a> {
         {
             match self.read()? {
                 Some(next) => filled = next,
-                None if self.shutdown.wait_for(
-                    Some(self.file.as_fd()),
-                    u64::try_from(remaining.min(READ_AHEAD_TIME).as_millis()).ok(),
-                )? == Ready::Input => {}
-                None => break,
+                None => {
+                    let wait_ms = u64::try_from(remaining.min(READ_AHEAD_TIME).as_millis()).ok();
+                    let ready = self.shutdown.wait_for(Some(self.file.as_fd()), wait_ms)?;
+                    if ready != Ready::Input {
+                        break;
+                    }
+                }
             }
         }
         Ok(filled)

@@ -63,7 +63,9 @@ impl BackgroundStdout {
     pub fn wait_for_reader(&self, shutdown: &ShutdownFd, on_wait: impl FnOnce()) {
         let mut on_wait = Some(on_wait);
         while self.shared.backlog().bytes_len > BACKLOG_BYTES_MAX && !shutdown.is_requested() {
-            on_wait.take().into_iter().for_each(|on_wait| on_wait());
+            if let Some(on_wait) = on_wait.take() {
+                on_wait();
+            }
             drop(self.shared.changed.wait_timeout_while(
                 self.shared.backlog(),
                 SIGNAL_CHECK_INTERVAL,
@@ -94,14 +96,22 @@ impl Shared {
         signals::block_in_this_thread();
         let mut bytes = Vec::new();
         loop {
-            std::mem::swap(
-                &mut bytes,
-                &mut self.wait_until(|backlog| !backlog.bytes.is_empty()).bytes,
-            );
-            let written = stdout.as_mut().map_or(Ok(()), |stdout| write_lines(stdout, &bytes));
-            stdout = stdout.filter(|_| written.is_ok());
-            let result = ignore_broken_pipe(written)
-                .inspect_err(|error| out.warn(format!("{error}; continuing to produce")));
+            let mut backlog = self.wait_until(|backlog| !backlog.bytes.is_empty());
+            std::mem::swap(&mut bytes, &mut backlog.bytes);
+            drop(backlog);
+
+            let written = match &mut stdout {
+                Some(stdout) => write_lines(stdout, &bytes),
+                None => Ok(()),
+            };
+            if written.is_err() {
+                stdout = None;
+            }
+            let result = ignore_broken_pipe(written);
+            if let Err(error) = &result {
+                out.warn(format!("{error}; continuing to produce"));
+            }
+
             let mut backlog = self.backlog();
             backlog.has_failed |= result.is_err();
             backlog.bytes_len -= bytes.len();

@@ -131,7 +131,9 @@ impl DeliveryTracker {
             Err(error) => {
                 // Records of a failed transaction are aborted, even if a broker stored them.
                 let is_unconfirmed = delivery.may_be_stored() && state.transaction.is_none();
-                state.unconfirmed += if is_unconfirmed { delivery.records_count() } else { 0 };
+                if is_unconfirmed {
+                    state.unconfirmed += delivery.records_count();
+                }
                 let mut failure = error::from_client(
                     error,
                     format!(
@@ -139,6 +141,7 @@ impl DeliveryTracker {
                         if is_unconfirmed { "; it may still have been stored" } else { "" }
                     ),
                 );
+
                 let mut first = None;
                 let mut lacks_key = false;
                 let TopicPartition { topic, partition } = delivery.tp();
@@ -158,6 +161,7 @@ impl DeliveryTracker {
                 if lacks_key && error.code() == Some(ErrorCode::InvalidRecord) {
                     failure = failure.hint("set keys with -K, -k or --key-field");
                 }
+
                 let count = delivery.records_count();
                 let first =
                     first.or_else(|| delivery.tags().next().map(number_of)).unwrap_or_default();
@@ -165,7 +169,7 @@ impl DeliveryTracker {
                     if count < 2 { String::new() } else { format!(" and {} more", count - 1) };
                 let message =
                     format!("{}{others}: {}", state.origins.describe(first), failure.message);
-                state.file.iter_mut().for_each(FailedFile::flush);
+                state.flush_file();
                 state.report_failure(self.out, Failure { message, ..failure }, count);
             }
         }
@@ -222,11 +226,10 @@ impl DeliveryTracker {
     /// Prints the `--report` lines of a transaction that was committed.
     pub fn on_commit(&self) {
         let mut state = self.state();
-        let pending = state
-            .transaction
-            .as_mut()
-            .map(|pending| std::mem::take(&mut pending.report))
-            .unwrap_or_default();
+        let pending = match &mut state.transaction {
+            Some(pending) => std::mem::take(&mut pending.report),
+            None => Vec::new(),
+        };
         if let Some((_, stdout)) = &state.report {
             stdout.write(&pending);
         }
@@ -272,22 +275,23 @@ impl DeliveryTracker {
     }
 
     /// Takes the errors for the `--json` summary.
-    pub fn errors(&self) -> Vec<Value> {
+    pub fn take_errors(&self) -> Vec<Value> {
         std::mem::take(&mut self.state().errors)
     }
 
     /// Flushes the `--failed` file.
     pub fn flush(&self) {
-        self.state().file.iter_mut().for_each(FailedFile::flush);
+        self.state().flush_file();
     }
 
     /// Closes the `--failed` file. Any write error fails, including a broken pipe, because records
     /// are then missing from it.
     pub fn finish(&self, progress: InputProgress) -> Result<(), Failure> {
         let Some(file) = self.state().file.take() else { return Ok(()) };
-        if let Some(backup) = file.finish(progress).map_err(|error| {
+        let backup = file.finish(progress).map_err(|error| {
             Failure::failed("io", format!("cannot write the --failed file: {error}"))
-        })? {
+        })?;
+        if let Some(backup) = backup {
             self.out.info(format!(
                 "kept the previous --failed file as {}: it may have been this run's input",
                 backup.display()
@@ -303,13 +307,12 @@ impl State {
         let append_time = delivery.outcome().ok().and_then(|stored| stored.append_time);
         self.line.clear();
         for (number, offset) in delivery.offsets().map(|(tag, offset)| (number_of(tag), offset)) {
+            let timestamp = self.timestamps.remove(&number);
             let view = RecordView {
                 topic: delivery.tp().topic.as_str(),
                 partition: delivery.tp().partition.get(),
                 offset: offset.get(),
-                timestamp: append_time
-                    .or(self.timestamps.remove(&number))
-                    .map_or(-1, |time| time.0),
+                timestamp: append_time.or(timestamp).map_or(-1, |time| time.0),
                 batch: BatchMetadata::default(),
                 key: None,
                 value: None,
@@ -360,6 +363,12 @@ impl State {
         self.save_line();
     }
 
+    fn flush_file(&mut self) {
+        if let Some(file) = &mut self.file {
+            file.flush();
+        }
+    }
+
     fn save_line(&mut self) {
         if let Some(file) = &mut self.file {
             file.append(&self.line);
@@ -379,6 +388,7 @@ impl State {
             }
             return;
         }
+
         let hint = out.hint(&failure).map(|hint| format!(" ({hint})")).unwrap_or_default();
         let text = failure.message + &hint;
         match self.errors_count {

@@ -75,6 +75,7 @@ impl<'a> TopicWriters<'a> {
             {
                 return Err(Failure::failed("unknown_topic", reason));
             }
+
             let name = TopicName::new(topic)
                 .map_err(|error| error::classify(&ClientError::from(error).into()))?;
             let found = self.fetch_topic(&name);
@@ -85,13 +86,17 @@ impl<'a> TopicWriters<'a> {
             } else {
                 MISSING_TOPIC_BACKOFF
             };
-            let writer = self.open_with_metadata(producer, &name, found).map_err(|error| {
-                let failure = error::classify(&error);
-                self.missing
-                    .insert(topic.to_owned(), (Instant::now() + backoff, failure.message.clone()));
-                failure
-            })?;
-            self.writers.insert(topic.to_owned(), writer);
+            match self.open_with_metadata(producer, &name, found) {
+                Ok(writer) => {
+                    self.writers.insert(topic.to_owned(), writer);
+                }
+                Err(error) => {
+                    let failure = error::classify(&error);
+                    let retry_at = Instant::now() + backoff;
+                    self.missing.insert(topic.to_owned(), (retry_at, failure.message.clone()));
+                    return Err(failure);
+                }
+            }
         }
         Ok(self.writers.get_mut(topic).expect("the writer was just inserted"))
     }
@@ -102,7 +107,9 @@ impl<'a> TopicWriters<'a> {
         let client = &self.session.client;
         let limit = client.config().producer.delivery_timeout;
         // Without recent requests, there is no evidence that the outage continued.
-        self.outage.take_if(|outage| outage.end.elapsed() > SAME_OUTAGE_WITHIN);
+        if self.outage.as_ref().is_some_and(|outage| outage.end.elapsed() > SAME_OUTAGE_WITHIN) {
+            self.outage = None;
+        }
         loop {
             let started = Instant::now();
             let found = self.session.block_on(client.refresh_topic(topic, false));
@@ -110,13 +117,13 @@ impl<'a> TopicWriters<'a> {
                 self.outage = None;
                 return found;
             };
-            let outage = self.outage.get_or_insert_with(|| {
+            if self.outage.is_none() {
                 self.out.warn(format!(
                     "{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)",
                     limit.as_secs()
                 ));
-                started..started
-            });
+            }
+            let outage = self.outage.get_or_insert(started..started);
             outage.end = Instant::now();
             if outage.start.elapsed() >= limit {
                 return found;
@@ -130,11 +137,8 @@ impl<'a> TopicWriters<'a> {
     /// cluster with automatic creation disabled only keeps reporting an unknown topic, so that wait
     /// has a timeout.
     pub fn open(&mut self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
-        self.open_with_metadata(
-            producer,
-            topic,
-            self.session.block_on(self.session.client.refresh_topic(topic, false)),
-        )
+        let found = self.session.block_on(self.session.client.refresh_topic(topic, false));
+        self.open_with_metadata(producer, topic, found)
     }
 
     fn open_with_metadata(
@@ -156,6 +160,7 @@ impl<'a> TopicWriters<'a> {
             self.create_topic(topic, create)?;
             return Ok(session.block_on(producer.topic(topic))?);
         }
+
         let request = session.client.topic(topic, session.client.config().allow_auto_create);
         match session.block_on(async { tokio::time::timeout(AUTO_CREATE_TIMEOUT, request).await }) {
             Ok(Err(error)) if !error.is_retriable() => Err(error.into()),
@@ -168,7 +173,9 @@ impl<'a> TopicWriters<'a> {
                     "unknown_topic",
                     format!("{missing}, and the cluster did not create it automatically"),
                 );
-                Err(failure.hint("use --create or 'klog topic create'; both report the reason if creation fails").into())
+                let hint = "use --create or 'klog topic create'; both report the reason if \
+                     creation fails";
+                Err(failure.hint(hint).into())
             }
         }
     }
@@ -219,11 +226,9 @@ impl<'a> TopicWriters<'a> {
     /// Reports the new topic, because its name may be a typo.
     fn on_created(&mut self, topic: &TopicName) {
         self.out.info(format!("created topic '{topic}'"));
-        self.growable.extend(
-            self.create
-                .is_none_or(|create| create.partitions.is_none())
-                .then(|| (topic.clone(), None)),
-        );
+        if self.create.is_none_or(|create| create.partitions.is_none()) {
+            self.growable.insert(topic.clone(), None);
+        }
     }
 
     /// Handles a record for a partition that the writer does not know. Returns whether the
@@ -240,20 +245,19 @@ impl<'a> TopicWriters<'a> {
             return false;
         }
         let has_partition = self.refresh_partitions(producer, tp);
-        self.partition_missing_at
-            .extend((!has_partition).then(|| (tp.topic.clone(), Instant::now())));
+        if !has_partition {
+            self.partition_missing_at.insert(tp.topic.clone(), Instant::now());
+        }
         has_partition
     }
 
     /// Returns whether `tp` exists now, because another client may have added it.
     fn refresh_partitions(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
+        let Ok(topic) = self.fetch_topic(&tp.topic) else { return false };
         // Opening the topic again updates the partitions of its writers, even if `tp` is not among
         // them.
-        let found = self
-            .fetch_topic(&tp.topic)
-            .ok()
-            .filter(|_| self.session.block_on(producer.topic(&tp.topic)).is_ok());
-        found.is_some_and(|topic| topic.partition(tp.partition).is_some())
+        let reopened = self.session.block_on(producer.topic(&tp.topic));
+        reopened.is_ok() && topic.partition(tp.partition).is_some()
     }
 
     /// Grows a topic that this run created so that it includes `tp`. Returns whether that
@@ -267,26 +271,27 @@ impl<'a> TopicWriters<'a> {
         {
             return false;
         }
+
         let request = async {
             client.admin().create_partitions(&tp.topic, count, &[], false).await?;
             client.wait_for_topic(&tp.topic, count.unsigned_abs() as usize).await?;
             producer.topic(&tp.topic).await
         };
-        match self.session.block_on(request) {
-            Ok(_) => self.growable.insert(tp.topic.clone(), Some(count)).is_some(),
-            // Another client added the partitions first.
-            Err(error)
-                if error.code() == Some(ErrorCode::InvalidPartitions)
-                    && self.refresh_partitions(producer, tp) =>
-            {
-                true
-            }
-            Err(error) => {
-                self.out.warn(format!("cannot add partitions to topic '{}': {error}", tp.topic));
-                self.growable.remove(&tp.topic);
-                false
+        let Err(error) = self.session.block_on(request) else {
+            self.growable.insert(tp.topic.clone(), Some(count));
+            return true;
+        };
+
+        // Another client may have added the partitions first.
+        if error.code() == Some(ErrorCode::InvalidPartitions) {
+            let has_partition = self.refresh_partitions(producer, tp);
+            if has_partition {
+                return true;
             }
         }
+        self.out.warn(format!("cannot add partitions to topic '{}': {error}", tp.topic));
+        self.growable.remove(&tp.topic);
+        false
     }
 
     /// Records that a key has selected a partition, which stops topics from growing.
