@@ -74,8 +74,19 @@ const BINARY_MAY_IMPORT: &[&str] = &[
     "registry", "console",
 ];
 /// The modules of the binary. Each may import only those before it.
-const BINARY_ORDER: &[&str] =
-    &["error", "args", "output", "context", "process", "session", "command", "cmd", "cli", "main"];
+const BINARY_ORDER: &[&str] = &[
+    "error",
+    "args",
+    "output",
+    "context",
+    "process",
+    "session",
+    "command",
+    "containers",
+    "cmd",
+    "cli",
+    "main",
+];
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
 /// Modules in which futures may be awaited.
@@ -393,7 +404,7 @@ fn tidy_banned_constructs_are_absent() {
         }
     }
     for source in sources("tests") {
-        // `support.rs` has the only polling loop, which has a deadline.
+        // `support/wait.rs` has the only polling loop, which has a deadline.
         let sleeps = ["sleep(", "park_timeout("].iter().any(|call| source.text.contains(call));
         if sleeps
             && source.path != "tests/it/tidy.rs"

@@ -177,7 +177,14 @@ pub fn to_kafka_property<'a>((key, value): (&'a str, &'a str)) -> (&'a str, &'a 
 /// Removes repeated names and keeps the order.
 pub fn unique(names: &[String]) -> Vec<&str> {
     let mut seen = BTreeSet::new();
-    names.iter().map(String::as_str).filter(|name| seen.insert(*name)).collect()
+    let mut unique = Vec::new();
+    for name in names {
+        let is_new = seen.insert(name);
+        if is_new {
+            unique.push(name.as_str());
+        }
+    }
+    unique
 }
 
 /// Parses an integer type such as `NonZeroU8`. Fields of primitive integer types need no parser.
@@ -303,6 +310,7 @@ pub fn patterns(texts: &[impl AsRef<str>]) -> Result<Vec<(String, Regex)>, Failu
         ));
         return Err(failure.hint(format!("use '{prefix}.*' to match a prefix")));
     }
+
     // Compile the text on its own first, because `a)|(b` is valid only inside the added group.
     let compile = |text: &&str| match Regex::new(text)
         .and_then(|_| Regex::new(&format!("^(?:{text})$")))

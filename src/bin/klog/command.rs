@@ -159,8 +159,8 @@ pub fn derived_args(augment: fn(Command) -> Command) -> Vec<Arg> {
 
 /// Returns the placeholder for the value of `arg`, or `None` if it takes no value.
 pub fn value_name(arg: &Arg) -> Option<&str> {
-    arg.get_value_names()
-        .filter(|_| arg.get_action().takes_values())?
-        .first()
-        .map(|name| name.as_str())
+    if !arg.get_action().takes_values() {
+        return None;
+    }
+    arg.get_value_names()?.first().map(|name| name.as_str())
 }

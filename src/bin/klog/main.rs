@@ -4,6 +4,7 @@ mod args;
 mod cli;
 mod cmd;
 mod command;
+mod containers;
 mod context;
 mod error;
 mod output;

@@ -5,6 +5,7 @@ pub mod client_file;
 mod config;
 pub mod profiles;
 pub mod registry;
+pub mod registry_keys;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -55,7 +56,9 @@ impl Session {
     /// Connects on a single-threaded runtime, for a subcommand that sends a few requests.
     pub fn open(ctx: &Context) -> anyhow::Result<Session> {
         let runtime = signals::runtime(&mut Builder::new_current_thread())?;
-        Ok(Session { reports_slow_requests: true, ..Session::connect(runtime, config(ctx)?)? })
+        let config = config(ctx)?;
+        let session = Session::connect(runtime, config)?;
+        Ok(Session { reports_slow_requests: true, ..session })
     }
 
     /// Like [`Session::open`], but requires a broker with current metadata. Use it to plan a change
@@ -109,9 +112,12 @@ impl Session {
 
     /// Returns the local cluster that the advertised brokers belong to.
     pub fn local_cluster(&self) -> Option<Home> {
+        if self.is_tunneled {
+            return None;
+        }
         let brokers: Vec<String> =
             self.client.cluster().brokers.values().map(|broker| broker.address.clone()).collect();
-        Home::serving(&brokers).filter(|_| !self.is_tunneled)
+        Home::serving(&brokers)
     }
 
     /// Returns the flag, with a leading space, that selects these brokers. It is for hints of a
@@ -222,7 +228,8 @@ impl Session {
     /// type.
     fn run(&self, mut future: std::pin::Pin<&mut dyn Future<Output = ()>>) {
         if !self.reports_slow_requests {
-            return self.runtime.block_on(future);
+            self.runtime.block_on(future);
+            return;
         }
         let out = self.out;
         self.runtime.block_on(async {

@@ -303,12 +303,14 @@ pub(super) fn translate(
         }
         _ => (word, None),
     };
+
     let long = |flag: &Arg| flag.get_long().map(|long| format!("--{long}"));
     let is_typed = |flag: &&Arg| {
         long(flag).as_deref() == Some(typed)
             || flag.get_short().is_some_and(|letter| typed.chars().eq(['-', letter]))
     };
     let own = command.get_arguments().chain(root.get_arguments()).find(is_typed).and_then(long);
+
     let value = attached.or(next);
     let assignment = format!("{}={}", own.as_deref().unwrap_or(typed), value.unwrap_or_default());
     let matches = |spelling: &str| match spelling.strip_suffix('*') {
@@ -319,6 +321,7 @@ pub(super) fn translate(
     else {
         return Ok(None);
     };
+
     let required = || {
         value
             .filter(|value| !value.is_empty())

@@ -62,6 +62,7 @@ fn script(root: &Subcommand, shell: Shell) -> String {
         .map(|command| format!("klog-{}", command.name))
         .collect::<Vec<_>>()
         .join(" ");
+
     match shell {
         Shell::Bash => script + &BASH.replace("LINKS", &links),
         Shell::Zsh => {
@@ -104,7 +105,10 @@ fn escape_colons(command: clap::Command) -> clap::Command {
     let escape = |flag: clap::Arg| {
         let name =
             flag.get_value_names().and_then(<[_]>::first).map(|name| name.replace(':', r"\:"));
-        name.into_iter().fold(flag, clap::Arg::value_name)
+        match name {
+            Some(name) => flag.value_name(name),
+            None => flag,
+        }
     };
     command.mut_args(escape).mut_subcommands(escape_colons)
 }
@@ -136,6 +140,7 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
     let (cursor, words) = words.split_first()?;
     let cursor: usize = cursor.parse().ok()?;
     let globals = global_args();
+
     let mut command = root;
     let mut positional_count = 0;
     let mut names = Names::None;
@@ -152,7 +157,9 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
                 }
             }
             _ => {
-                if let Some(child) = command.find(word).filter(|_| index != cursor) {
+                if index != cursor
+                    && let Some(child) = command.find(word)
+                {
                     command = child;
                     continue;
                 }
@@ -163,6 +170,7 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
                 }
             }
         };
+
         pending = Some(arg).filter(|arg| value.is_none() || takes_several_words(arg));
         match (value, arg.get_long()) {
             (Some(_), _) if index == cursor => names = command.names_for(arg),
@@ -172,6 +180,7 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
             _ => {}
         }
     }
+
     // Only the shell can expand variables and command substitutions.
     if connection.iter().any(|flag| flag.contains(['$', '`'])) {
         return None;

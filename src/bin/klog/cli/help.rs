@@ -2,6 +2,7 @@
 //! of `--help-json`.
 
 use clap::{Arg, ArgAction, Command, ValueHint};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::global_args;
@@ -83,11 +84,10 @@ pub fn full_help(arg: &Arg) -> String {
 
 /// Returns the values that `arg` accepts, or nothing if it accepts any.
 pub fn choices(arg: &Arg) -> Vec<String> {
-    arg.get_possible_values()
-        .iter()
-        .filter(|_| arg.get_action().takes_values())
-        .map(|value| value.get_name().to_owned())
-        .collect()
+    if !arg.get_action().takes_values() {
+        return Vec::new();
+    }
+    arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect()
 }
 
 pub fn is_repeatable(arg: &Arg) -> bool {
@@ -123,36 +123,97 @@ fn format_examples(examples: &[(&str, &str)]) -> String {
 
 /// Describes all subcommands and flags, for tools that are built on klog.
 pub fn to_json(root: &Subcommand) -> Value {
-    json!({
-        "name": "klog", "version": env!("CARGO_PKG_VERSION"), "flags": Value::from_iter(global_args().iter().map(arg_json)),
-        "verbs": Value::from_iter(root.subcommands.iter().map(subcommand_json)),
-    })
+    let globals = global_args();
+    let help = HelpJson {
+        name: "klog",
+        version: env!("CARGO_PKG_VERSION"),
+        flags: globals.iter().map(FlagJson::new).collect(),
+        verbs: root.subcommands.iter().map(SubcommandJson::new).collect(),
+    };
+    json!(help)
 }
 
-fn subcommand_json(command: &Subcommand) -> Value {
-    let examples = command
-        .examples
-        .iter()
-        .map(|(line, description)| json!({ "line": line, "what": description }));
-    json!({
-        "name": command.name, "about": command.about, "more": command.details, "examples": Value::from_iter(examples),
-        "runs": command.handler.is_some(), "flags": Value::from_iter(command.args.iter().map(arg_json)),
-        "verbs": Value::from_iter(command.subcommands.iter().map(subcommand_json)),
-    })
+#[derive(Serialize)]
+struct HelpJson<'a> {
+    name: &'static str,
+    version: &'static str,
+    flags: Vec<FlagJson<'a>>,
+    verbs: Vec<SubcommandJson<'a>>,
 }
 
-fn arg_json(arg: &Arg) -> Value {
-    json!({
-        "name": arg.get_long().unwrap_or(arg.get_id().as_str()), "short": arg.get_short().map(String::from), "value": value_name(arg),
-        "plain": arg.is_positional(), "repeats": is_repeatable(arg), "without_value": default_missing_value(arg),
-        "choices": choices(arg), "required": arg.is_required_set(), "help": full_help(arg),
-    })
+#[derive(Serialize)]
+struct SubcommandJson<'a> {
+    name: &'static str,
+    about: &'static str,
+    more: &'static str,
+    examples: Vec<ExampleJson>,
+    /// False for a group, which only has subcommands.
+    runs: bool,
+    flags: Vec<FlagJson<'a>>,
+    verbs: Vec<SubcommandJson<'a>>,
+}
+
+impl SubcommandJson<'_> {
+    fn new(command: &Subcommand) -> SubcommandJson<'_> {
+        SubcommandJson {
+            name: command.name,
+            about: command.about,
+            more: command.details,
+            examples: command
+                .examples
+                .iter()
+                .map(|&(line, what)| ExampleJson { line, what })
+                .collect(),
+            runs: command.handler.is_some(),
+            flags: command.args.iter().map(FlagJson::new).collect(),
+            verbs: command.subcommands.iter().map(SubcommandJson::new).collect(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct ExampleJson {
+    line: &'static str,
+    what: &'static str,
+}
+
+#[derive(Serialize)]
+struct FlagJson<'a> {
+    name: &'a str,
+    short: Option<String>,
+    value: Option<&'a str>,
+    /// Whether the argument is positional.
+    plain: bool,
+    repeats: bool,
+    without_value: Option<String>,
+    choices: Vec<String>,
+    required: bool,
+    help: String,
+}
+
+impl FlagJson<'_> {
+    fn new(arg: &Arg) -> FlagJson<'_> {
+        FlagJson {
+            name: arg.get_long().unwrap_or(arg.get_id().as_str()),
+            short: arg.get_short().map(String::from),
+            value: value_name(arg),
+            plain: arg.is_positional(),
+            repeats: is_repeatable(arg),
+            without_value: default_missing_value(arg),
+            choices: choices(arg),
+            required: arg.is_required_set(),
+            help: full_help(arg),
+        }
+    }
 }
 
 /// Returns the value that a flag with an optional value has without one. clap has no getter for it,
 /// so this parses the bare flag.
 fn default_missing_value(arg: &Arg) -> Option<String> {
-    let long = arg.get_long().filter(|_| arg.is_require_equals_set())?;
+    if !arg.is_require_equals_set() {
+        return None;
+    }
+    let long = arg.get_long()?;
     let matches =
         Command::new("klog").arg(arg).try_get_matches_from(["klog", &format!("--{long}")]).ok()?;
     Some(matches.get_raw(arg.get_id().as_str())?.next()?.to_str()?.to_owned())

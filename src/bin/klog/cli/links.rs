@@ -30,6 +30,7 @@ fn run(LinksArgs { dir }: LinksArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
     let program = std::env::current_exe().context("cannot find the klog executable")?;
+
     let mut links = Vec::new();
     let mut created = Vec::new();
     let mut failures = Vec::new();
@@ -52,6 +53,7 @@ fn run(LinksArgs { dir }: LinksArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         links.push(name);
     }
+
     // Print only now, so that `| head -1` cannot prevent the remaining links.
     if out.json {
         let mut object = json!({ "links": links });
@@ -60,8 +62,12 @@ fn run(LinksArgs { dir }: LinksArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         out.print_json(&object)?;
     } else {
-        created.iter().try_for_each(|link| out.line(link))?;
-        failures.iter().for_each(|failure| out.error(failure));
+        for link in &created {
+            out.line(link)?;
+        }
+        for failure in &failures {
+            out.error(failure);
+        }
     }
     if failures.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }

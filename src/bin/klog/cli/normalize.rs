@@ -42,6 +42,7 @@ pub(super) fn normalize(
                 .peekable();
             continue;
         }
+
         let with_values = || {
             command
                 .get_arguments()
@@ -55,24 +56,17 @@ pub(super) fn normalize(
             attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
         // The flag whose value is the next word.
         let mut expects_value = None;
-        let mut remember_property =
-            |flag: &Arg, attached: Option<&str>, next: Option<&OsString>| {
-                let value = attached
-                    .map(OsString::from)
-                    .or_else(|| next.cloned())
-                    .filter(|_| REPEATABLE.contains(&flag.get_id().as_str()));
-                properties.extend(value.into_iter().flat_map(|value| {
-                    [format!("--{}", flag.get_long().unwrap_or_default()).into(), value]
-                }));
-            };
         if name.is_some() && is_redundant_flag(command, flag_name)? {
-            normalized.extend(attached.map(OsString::from).or_else(|| words.next()));
+            match attached {
+                Some(value) => normalized.push(value.into()),
+                None => normalized.extend(words.next()),
+            }
             continue;
         } else if let Some(long) = flag_name.strip_prefix("--") {
             if let Some(flag) = with_values().find(|flag| flag.get_long() == Some(long)) {
                 expects_value =
                     (attached.is_none() && !flag.is_require_equals_set()).then_some(flag);
-                remember_property(flag, attached, words.peek());
+                remember_property(&mut properties, flag, attached, words.peek());
             }
         } else if let Some(letters) = text.strip_prefix('-') {
             let takes_rest = |(index, letter)| {
@@ -82,6 +76,7 @@ pub(super) fn normalize(
                 let value = &letters[index + letter.len_utf8()..];
                 expects_value = value.is_empty().then_some(flag);
                 remember_property(
+                    &mut properties,
                     flag,
                     expects_value.is_none().then(|| value.strip_prefix('=').unwrap_or(value)),
                     words.peek(),
@@ -104,6 +99,7 @@ pub(super) fn normalize(
             normalized.push(word);
             break;
         }
+
         if let Some(flag) = expects_value.filter(|flag| flag.is_allow_hyphen_values_set())
             && let Some(next) = words
                 .peek()
@@ -119,10 +115,29 @@ pub(super) fn normalize(
             )));
         }
         normalized.push(word);
-        normalized.extend(words.next_if(|_| expects_value.is_some()));
+        if expects_value.is_some() {
+            normalized.extend(words.next());
+        }
     }
     normalized.extend(words);
     Ok((normalized, command_name))
+}
+
+/// Adds `flag` and its value to `properties` if it is a repeatable global flag. The value is
+/// `attached`, or else the `next` word.
+fn remember_property(
+    properties: &mut Vec<OsString>,
+    flag: &Arg,
+    attached: Option<&str>,
+    next: Option<&OsString>,
+) {
+    if !REPEATABLE.contains(&flag.get_id().as_str()) {
+        return;
+    }
+    if let Some(value) = attached.map(OsString::from).or_else(|| next.cloned()) {
+        properties.push(format!("--{}", flag.get_long().unwrap_or_default()).into());
+        properties.push(value);
+    }
 }
 
 /// Returns whether `word` is a flag of this command. Values may start with `-`, but

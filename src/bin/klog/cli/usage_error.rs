@@ -24,6 +24,7 @@ pub fn handle(error: &clap::Error, parser: Command, command_name: &str) -> anyho
     if let Some(failure) = invalid_value(error, parser, command_name) {
         return Err(failure.into());
     }
+
     let (message, hint) = split_message(&error.render().to_string(), command_name);
     let is_positional =
         || error.get(ContextKind::InvalidArg).is_some_and(|arg| !arg.to_string().starts_with('-'));
@@ -80,6 +81,7 @@ fn invalid_value(error: &clap::Error, parser: Command, command_name: &str) -> Op
     if value.is_empty() && is_name(&arg) && (arg.is_positional() || error.source().is_some()) {
         return Some(empty_name(&arg, command_name));
     }
+
     let source = error.source()?;
     if let Some(failure) = source.downcast_ref::<Failure>() {
         return Some(failure.clone());
@@ -132,12 +134,14 @@ pub fn split_message(text: &str, command_name: &str) -> (String, String) {
     };
     let mut lines = text.lines().map(str::trim).filter(|line| !is_noise(line)).peekable();
     let mut message = lines.next().unwrap_or_default().trim_start_matches("error: ").to_owned();
-    while let (true, Some(missing)) =
-        (message.ends_with([':', '>', '.']), lines.next_if(|line| line.starts_with(['<', '-'])))
-    {
+    while let Some(missing) = lines.next_if(|line| line.starts_with(['<', '-'])) {
+        if !message.ends_with([':', '>', '.']) {
+            break;
+        }
         message.push(' ');
         message.push_str(missing);
     }
+
     let see_help = format!("see '{command_name} --help'");
     let hints = lines.map(|line| {
         line.trim_start_matches("tip: ").trim_end_matches('.').trim_matches(['[', ']'])

@@ -7,6 +7,7 @@ use klog::console::{
     ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, run_jq_worker,
 };
 use klog::os::{bind_listener, is_ipv6_loopback_in_use};
+use serde::Serialize;
 use serde_json::json;
 use tokio::runtime::Builder;
 
@@ -63,6 +64,13 @@ struct ConsoleArgs {
     registry: Option<String>,
 }
 
+/// The line that `--json` prints when the console is ready.
+#[derive(Serialize)]
+struct Ready {
+    url: String,
+    address: String,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("console", "Run a web console for topics, records, groups and schemas", run)
         .details(
@@ -87,15 +95,18 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     if std::env::args_os().next().is_some_and(|name| name == JQ_WORKER_NAME) {
         return Ok(run_jq_worker()?);
     }
+
     let session =
         session::config_with(ctx, CommandProperties { defaults: CLIENT_DEFAULTS, required: &[] })?;
-    let (local, SessionConfig { client, options, .. }) = (session.local_cluster(), session);
+    let local = session.local_cluster();
+    let SessionConfig { client, options, .. } = session;
     client.security.check_files()?;
     let registry = session::registry::find(ctx, args.registry.as_deref())?;
+    let tls = super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
     let config = ConsoleConfig {
         local,
         read_only: args.read_only,
-        tls: super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?,
+        tls,
         public_url: args.public_url.clone(),
         token: token()?,
         program: super::cluster::current_exe()?,
@@ -109,16 +120,17 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
         options,
         registry,
     };
+
     crate::process::threads::check(WORKER_THREADS)?;
     let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
     let outcome = runtime.block_on(async {
         let mut shutdown = signals::listen()?;
-        let listener = super::listen::with_ipv6_loopback(bind(args.listen.as_deref())?, out)?;
+        let listener = bind(args.listen.as_deref())?;
+        let listener = super::listen::with_ipv6_loopback(listener, out)?;
         let server = ConsoleServer::new(listener, config)?;
         if out.json {
-            out.print_json(
-                &json!({ "url": server.url(), "address": server.address().to_string() }),
-            )?;
+            let ready = Ready { url: server.url(), address: server.address().to_string() };
+            out.print_json(&json!(ready))?;
         } else {
             out.line(server.url())?;
             if args.public_url.is_some() {

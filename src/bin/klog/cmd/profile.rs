@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, PROPERTIES};
+use klog::client::{CONNECT_PROPERTIES, ClientConfig, ConnectOptions, ConnectProperty, PROPERTIES};
 use klog::registry::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY};
 use klog::types::CollectMap as _;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args;
 use crate::command::{Names, NoArgs, Subcommand};
@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::{OldReport, or_dash};
+use crate::output::report::{Report, Row, or_dash};
 use crate::session;
 use crate::session::client_file::{
     self, BOOTSTRAP_SERVERS, ClientFile, TOKEN_ENDPOINT, login_module, overrides,
@@ -51,6 +51,60 @@ struct DeleteArgs {
     /// Only check that the profile exists
     #[arg(long)]
     dry_run: bool,
+}
+
+/// A saved profile. Its secrets are hidden.
+#[derive(Serialize)]
+struct ProfileRow<'a> {
+    name: &'a str,
+    brokers: &'a str,
+    properties: BTreeMap<String, String>,
+    current: bool,
+}
+
+impl Row for ProfileRow<'_> {
+    const HEADERS: &'static [&'static str] = &["profile", "brokers", "properties", "current"];
+
+    fn cells(&self) -> Vec<String> {
+        let properties: Vec<String> =
+            self.properties.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        vec![
+            self.name.to_owned(),
+            self.brokers.to_owned(),
+            or_dash((!properties.is_empty()).then(|| properties.join(" "))),
+            if self.current { "*" } else { "-" }.to_owned(),
+        ]
+    }
+}
+
+/// A client property and the values that it accepts.
+#[derive(Serialize)]
+struct PropertyRow {
+    name: String,
+    takes: &'static str,
+}
+
+impl Row for PropertyRow {
+    const HEADERS: &'static [&'static str] = &["property", "takes"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.clone(), self.takes.to_owned()]
+    }
+}
+
+/// What a subcommand did to a profile.
+#[derive(Serialize)]
+struct ResultRow<'a> {
+    name: &'a str,
+    result: &'a str,
+}
+
+impl Row for ResultRow<'_> {
+    const HEADERS: &'static [&'static str] = &["profile", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.to_owned(), self.result.to_owned()]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -134,8 +188,7 @@ fn delete_command() -> Subcommand {
 
 fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let file = Profiles::read()?;
-    let mut report =
-        OldReport::new(ctx.out, "profiles", &["profile", "brokers", "properties", "current"]);
+    let mut report = Report::new(ctx.out, "profiles");
     for (name, profile) in &file.profiles {
         let current = file.current.as_ref() == Some(name);
         let display = |(key, value): (&String, &String)| {
@@ -144,17 +197,8 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
                 if is_secret(key, value) { "…".to_owned() } else { value.clone() },
             )
         };
-        let display: BTreeMap<String, String> =
-            profile.properties.iter().map(display).collect_map();
-        let properties: Vec<String> =
-            display.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let row = vec![
-            name.clone(),
-            profile.brokers.clone(),
-            or_dash(Some(properties.join(" ")).filter(|text| !text.is_empty())),
-            if current { "*" } else { "-" }.to_owned(),
-        ];
-        report.add(row, json!({ "name": name, "brokers": profile.brokers, "properties": display, "current": current }));
+        let properties = profile.properties.iter().map(display).collect_map();
+        report.add(ProfileRow { name, brokers: &profile.brokers, properties, current });
     }
     report.finish()
 }
@@ -174,7 +218,7 @@ fn is_secret(key: &str, value: &str) -> bool {
 }
 
 fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = OldReport::new(ctx.out, "properties", &["property", "takes"]);
+    let mut report = Report::new(ctx.out, "properties");
     let registry_properties =
         RegistryProperty::all().map(|property| (property.key, property.expects));
     let connect_properties =
@@ -185,7 +229,7 @@ fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
         .chain(connect_properties)
         .chain(registry_properties)
     {
-        report.add(vec![key.clone(), expects.to_owned()], json!({ "name": key, "takes": expects }));
+        report.add(PropertyRow { name: key, takes: expects });
     }
     report.finish()
 }
@@ -198,13 +242,100 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         client_file.brokers_with_override(ctx.connection.explicit_brokers()).unzip();
     let mut probe =
         session::parse_brokers(brokers.unwrap_or("localhost"), source.unwrap_or_default())?;
-    ctx.connection.property.iter().try_for_each(|property| args::key_value(property).map(drop))?;
+    for property in &ctx.connection.property {
+        args::key_value(property)?;
+    }
+    let properties = new_properties(ctx, &client_file, &mut probe)?;
+    probe.security.check_files()?;
+
+    Profiles::update(|file| {
+        let is_new = !file.profiles.contains_key(name);
+        if is_new && brokers.is_none() {
+            return Err(Failure::usage(format!(
+                "a new profile needs brokers; run: klog profile set {} -b HOST:PORT",
+                shell_quote(name)
+            )));
+        }
+        let profile = file.profiles.entry(name.to_owned()).or_default();
+        if let Some(brokers) = brokers {
+            // The user did not ask to send the old brokers' credentials to the brokers in the file.
+            if source == Some(&client_file.path)
+                && !session::belong_to(brokers, profile)
+                && !profile.properties.is_empty()
+            {
+                profile.properties.clear();
+                out.info(format!(
+                    "{} specifies different brokers; removing the previous properties of profile \
+                     '{name}'",
+                    client_file.path
+                ));
+            }
+            brokers.clone_into(&mut profile.brokers);
+            profile.properties.remove(BOOTSTRAP_SERVERS);
+        }
+
+        let before = profile.properties.clone();
+        profile.properties = client_file.applicable_properties(profile, out);
+        let supplied: Vec<String> = properties.iter().map(|(key, _)| key.clone()).collect();
+        for (key, value) in properties {
+            insert_property(&mut profile.properties, key, value);
+        }
+
+        let new_registry = client_file
+            .property(URL_PROPERTY)
+            .filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
+        if ctx.connection.property(URL_PROPERTY).is_none()
+            && let Some(url) = new_registry
+        {
+            check_inherited_secret(profile, &supplied, &client_file.path, url)?;
+            if before.keys().any(|key| {
+                session::registry_keys::is_credential(key) && !profile.properties.contains_key(key)
+            }) {
+                out.info(format!(
+                    "{} specifies another schema registry; removing the previous credentials for \
+                     it",
+                    client_file.path
+                ));
+            }
+        }
+        report_local_reads(&client_file, profile, out);
+
+        // Check the combination in the order in which a client applies it. One of the two may have
+        // been saved earlier.
+        for (key, value) in ["acks", session::IDEMPOTENCE]
+            .into_iter()
+            .filter_map(|key| profile.properties.get_key_value(key))
+        {
+            probe.set(key, value).map_err(|error| error::classify(&error.into()))?;
+        }
+        Ok(())
+    })?;
+
+    if client_file.has_variables {
+        out.info(format!(
+            "profile '{name}' stores the current values of the variables in {}, including \
+             passwords",
+            client_file.path
+        ));
+    }
+    print_result(name, "set", out)
+}
+
+/// Returns the properties of `-F` and `-X` as the profile stores them. Validates each by applying
+/// it to `probe`.
+fn new_properties(
+    ctx: &Context,
+    client_file: &ClientFile,
+    probe: &mut ClientConfig,
+) -> anyhow::Result<Vec<(String, String)>> {
+    let out = ctx.out;
     let explicit = ctx.connection.properties().flat_map(|(key, value)| {
         login_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())])
     });
     for (key, value) in ctx.connection.properties() {
         client_file::report_ignored_options("-X", key, value, out);
     }
+
     let mut properties = Vec::new();
     for (key, value) in client_file
         .properties
@@ -223,80 +354,18 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
             }
             continue;
         }
+
         // Validate now, instead of in every command that uses the profile.
-        ConnectOptions::default().set(&mut probe, key, &value)?;
+        ConnectOptions::default().set(probe, key, &value)?;
         // Store absolute paths, because the profile is used from any directory.
         let is_file = PROPERTIES.iter().any(|property| property.key == key && property.is_file());
         let value =
             if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
-        properties.extend((key != BOOTSTRAP_SERVERS).then(|| (key.to_owned(), value)));
+        if key != BOOTSTRAP_SERVERS {
+            properties.push((key.to_owned(), value));
+        }
     }
-    probe.security.check_files()?;
-    Profiles::update(|file| {
-        let is_new = !file.profiles.contains_key(name);
-        if is_new && brokers.is_none() {
-            return Err(Failure::usage(format!(
-                "a new profile needs brokers; run: klog profile set {} -b HOST:PORT",
-                shell_quote(name)
-            )));
-        }
-        let profile = file.profiles.entry(name.to_owned()).or_default();
-        if let Some(brokers) = brokers {
-            // The user did not ask to send the old brokers' credentials to the brokers in the file.
-            if source == Some(&client_file.path)
-                && !session::belong_to(brokers, profile)
-                && !std::mem::take(&mut profile.properties).is_empty()
-            {
-                out.info(format!(
-                    "{} specifies different brokers; removing the previous properties of profile \
-                     '{name}'",
-                    client_file.path
-                ));
-            }
-            brokers.clone_into(&mut profile.brokers);
-            profile.properties.remove(BOOTSTRAP_SERVERS);
-        }
-        let before = profile.properties.clone();
-        profile.properties = client_file.applicable_properties(profile, out);
-        let supplied: Vec<String> = properties.iter().map(|(key, _)| key.clone()).collect();
-        properties
-            .into_iter()
-            .for_each(|(key, value)| insert_property(&mut profile.properties, key, value));
-        let new_registry = client_file
-            .property(URL_PROPERTY)
-            .filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
-        if let Some(url) = new_registry.filter(|_| ctx.connection.property(URL_PROPERTY).is_none())
-        {
-            check_inherited_secret(profile, &supplied, &client_file.path, url)?;
-            if before.keys().any(|key| {
-                session::registry::is_credential(key) && !profile.properties.contains_key(key)
-            }) {
-                out.info(format!(
-                    "{} specifies another schema registry; removing the previous credentials for \
-                     it",
-                    client_file.path
-                ));
-            }
-        }
-        report_local_reads(&client_file, profile, out);
-        // Check the combination in the order in which a client applies it. One of the two may have
-        // been saved earlier.
-        for (key, value) in ["acks", session::IDEMPOTENCE]
-            .into_iter()
-            .filter_map(|key| profile.properties.get_key_value(key))
-        {
-            probe.set(key, value).map_err(|error| error::classify(&error.into()))?;
-        }
-        Ok(())
-    })?;
-    if client_file.has_variables {
-        out.info(format!(
-            "profile '{name}' stores the current values of the variables in {}, including \
-             passwords",
-            client_file.path
-        ));
-    }
-    print_result(name, "set", out)
+    Ok(properties)
 }
 
 /// Fails if the registry at `url`, which the file at `path` adds to the profile, would get a SASL
@@ -327,12 +396,12 @@ fn check_inherited_secret(
 fn report_local_reads(file: &ClientFile, profile: &Profile, out: Output) {
     let saved = |key: &str| profile.properties.get(key).map(String::as_str);
     let brokers = client_file::with_token_endpoint(&profile.brokers, saved(TOKEN_ENDPOINT));
-    file.report_local_reads(|key| !session::registry::is_property(key), &brokers, out);
+    file.report_local_reads(|key| !session::registry_keys::is_property(key), &brokers, out);
     let registry = client_file::with_token_endpoint(
         saved(URL_PROPERTY).unwrap_or("the schema registry"),
         saved(ISSUER_PROPERTY),
     );
-    file.report_local_reads(session::registry::is_property, &registry, out);
+    file.report_local_reads(session::registry_keys::is_property, &registry, out);
 }
 
 /// Inserts a property and removes those that it overrides. They are stored sorted by name, so an
@@ -420,8 +489,8 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn print_result(name: &str, result: &str, out: Output) -> anyhow::Result<()> {
-    let mut report = OldReport::new(out, "profiles", &["profile", "result"]);
-    report.add(vec![name.to_owned(), result.to_owned()], json!({ "name": name, "result": result }));
+    let mut report = Report::new(out, "profiles");
+    report.add(ResultRow { name, result });
     report.finish()
 }
 

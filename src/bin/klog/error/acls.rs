@@ -44,9 +44,8 @@ impl RequiredAcls {
             |wanted| self.operations.iter().find(|(resource, _)| *resource == wanted).copied();
         // InitProducerId fails with CLUSTER_AUTHORIZATION_FAILED if the user cannot write to any
         // topic.
-        let (resource, operations) = find(denied)
-            .or_else(|| find(Resource::Topic).filter(|_| denied == Resource::Cluster))
-            .unwrap_or((denied, "OPERATION"));
+        let fallback = if denied == Resource::Cluster { find(Resource::Topic) } else { None };
+        let (resource, operations) = find(denied).or(fallback).unwrap_or((denied, "OPERATION"));
         let (flag, note) = match resource {
             Resource::Topic => ("--topic TOPIC", self.topic_note),
             Resource::Group => ("--group GROUP", ""),

@@ -29,7 +29,8 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
             let failure = failed(code.name());
             // klog reuses an unrelated code for a batch that follows a rejected one, so that code's
             // hint would mislead.
-            let hint = hint_for_code(*code).filter(|_| !error.is_blocked_by_earlier_batch());
+            let hint =
+                if error.is_blocked_by_earlier_batch() { None } else { hint_for_code(*code) };
             Failure {
                 hint: Resource::denied_by(*code).map(Hint::MissingAcl).or(hint.map(Hint::from)),
                 ..failure
@@ -110,11 +111,10 @@ pub fn from_config_request<'a>(
 ) -> Failure {
     let is_invalid = error.code() == Some(ErrorCode::InvalidConfig);
     let failure = super::classify(&error.into());
-    match configs
-        .into_iter()
-        .filter(|_| is_invalid)
-        .find_map(|(name, value)| config_mistake(scope, name, value))
-    {
+    if !is_invalid {
+        return failure;
+    }
+    match configs.into_iter().find_map(|(name, value)| config_mistake(scope, name, value)) {
         Some(hint) => failure.hint(hint),
         None => failure,
     }

@@ -187,11 +187,15 @@ impl HintContext {
         if let Some(flags) = self.broker_flags.get() {
             return flags.for_user.clone();
         }
-        let brokers = self.local_cluster.get().and_then(|local| {
-            Some(local.home.read().ok()??.brokers())
-                .filter(|brokers| (local.default_brokers)().as_ref() != Some(brokers))
-        });
-        format_flag("-b", brokers.as_deref())
+        let Some(local) = self.local_cluster.get() else { return String::new() };
+        let Ok(Some(state)) = local.home.read() else { return String::new() };
+        let brokers = state.brokers();
+        let default = (local.default_brokers)();
+        if default.as_ref() == Some(&brokers) {
+            String::new()
+        } else {
+            format_flag("-b", Some(&brokers))
+        }
     }
 
     fn insert_flags(&self, text: &str, name_flag: &str, broker_flags: &str) -> String {
@@ -200,21 +204,18 @@ impl HintContext {
         for part in parts {
             let (path, scope) = self.leading_subcommand(part);
             let rest = &part[path.len()..];
+            let own_flags = [
+                " --name ",
+                " -b ",
+                " --profile ",
+                " -F ",
+                " --proxy ",
+                " --address-map ",
+                " --help",
+            ];
+            let has_own_flag = own_flags.iter().any(|flag| rest.starts_with(flag));
             let flags = match scope {
-                _ if [
-                    " --name ",
-                    " -b ",
-                    " --profile ",
-                    " -F ",
-                    " --proxy ",
-                    " --address-map ",
-                    " --help",
-                ]
-                .iter()
-                .any(|flag| rest.starts_with(flag)) =>
-                {
-                    ""
-                }
+                _ if has_own_flag => "",
                 Scope::LocalCluster => name_flag,
                 Scope::Brokers => broker_flags,
                 Scope::None => "",

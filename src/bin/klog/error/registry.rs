@@ -11,40 +11,56 @@ const CHECK_URL: &str = "check the registry URL; -v shows where it is configured
 pub fn failure(error: &RegistryError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message);
     match error {
-        RegistryError::Unreachable { cause, .. } => failed("registry_unreachable").hint(match cause {
-            Some(ConnectFailure::Certificate(_)) => {
-                "the host name must match the certificate; set its CA with -X \
-                 schema.registry.ssl.ca.location=FILE"
-            }
-            Some(ConnectFailure::ClientCertificateRejected | ConnectFailure::TlsAlert) => {
-                "the registry may require a client certificate: set -X \
-                 schema.registry.ssl.keystore.location=FILE"
-            }
-            Some(ConnectFailure::Proxy) => PROXY_DOWN,
-            _ => CHECK_URL,
-        }),
-        RegistryError::NoCredentials { cause, .. } => failed("registry_unauthorized").hint(match cause {
-            Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore) => {
-                "set the CA certificate of the token endpoint with -X \
-                 schema.registry.https.ca.location=FILE"
-            }
-            Some(ConnectFailure::Proxy) => PROXY_DOWN,
-            _ => "check bearer.auth.issuer.endpoint.url, .client.id, .client.secret and .scope, or \
-                 the inherited SASL credentials",
-        }),
-        RegistryError::Rejected { status: 401, .. } => failed("registry_unauthorized")
-            .hint("set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property \
-                 basic.auth.user.info or bearer.auth.token"),
-        RegistryError::Rejected { code: 40301, .. } => failed("registry_forbidden").hint("an administrator can allow it with 'klog acl'"),
-        RegistryError::Rejected { status: 403, .. } => failed("registry_forbidden"),
-        RegistryError::Rejected { status: 409, .. } => {
-            failed("incompatible_schema").hint("change the schema, or the subject's level with 'klog schema compatibility'")
+        RegistryError::Unreachable { cause, .. } => {
+            failed("registry_unreachable").hint(match cause {
+                Some(ConnectFailure::Certificate(_)) => {
+                    "the host name must match the certificate; set its CA with -X \
+                     schema.registry.ssl.ca.location=FILE"
+                }
+                Some(ConnectFailure::ClientCertificateRejected | ConnectFailure::TlsAlert) => {
+                    "the registry may require a client certificate: set -X \
+                     schema.registry.ssl.keystore.location=FILE"
+                }
+                Some(ConnectFailure::Proxy) => PROXY_DOWN,
+                _ => CHECK_URL,
+            })
         }
-        RegistryError::Rejected { code: 40401, .. } => failed("unknown_subject").hint("see 'klog schema list'"),
-        RegistryError::Rejected { code: 40402, .. } => failed("unknown_version").hint("see 'klog schema list SUBJECT'"),
+        RegistryError::NoCredentials { cause, .. } => {
+            failed("registry_unauthorized").hint(match cause {
+                Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore) => {
+                    "set the CA certificate of the token endpoint with -X \
+                     schema.registry.https.ca.location=FILE"
+                }
+                Some(ConnectFailure::Proxy) => PROXY_DOWN,
+                _ => {
+                    "check bearer.auth.issuer.endpoint.url, .client.id, .client.secret and .scope, \
+                     or the inherited SASL credentials"
+                }
+            })
+        }
+        RegistryError::Rejected { status: 401, .. } => failed("registry_unauthorized").hint(
+            "set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property \
+             basic.auth.user.info or bearer.auth.token",
+        ),
+        RegistryError::Rejected { code: 40301, .. } => {
+            failed("registry_forbidden").hint("an administrator can allow it with 'klog acl'")
+        }
+        RegistryError::Rejected { status: 403, .. } => failed("registry_forbidden"),
+        RegistryError::Rejected { status: 409, .. } => failed("incompatible_schema")
+            .hint("change the schema, or the subject's level with 'klog schema compatibility'"),
+        RegistryError::Rejected { code: 40401, .. } => {
+            failed("unknown_subject").hint("see 'klog schema list'")
+        }
+        RegistryError::Rejected { code: 40402, .. } => {
+            failed("unknown_version").hint("see 'klog schema list SUBJECT'")
+        }
         RegistryError::Rejected { code: 40403, .. } => failed("unknown_schema"),
-        RegistryError::Rejected { code: 42201, .. } | RegistryError::Schema(_) => failed("invalid_schema"),
-        RegistryError::Rejected { code: 300..=399 | 404, .. } | RegistryError::Malformed { .. } => failed("registry_error").hint(CHECK_URL),
+        RegistryError::Rejected { code: 42201, .. } | RegistryError::Schema(_) => {
+            failed("invalid_schema")
+        }
+        RegistryError::Rejected { code: 300..=399 | 404, .. } | RegistryError::Malformed { .. } => {
+            failed("registry_error").hint(CHECK_URL)
+        }
         _ => failed("registry_error"),
     }
 }

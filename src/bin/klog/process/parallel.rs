@@ -50,6 +50,7 @@ pub fn in_order<S: Send, I: Send, T: Send, B>(
                 }
             });
         }
+
         let mut submitted = items.into_iter().map(move |item| {
             let (sender, result) = mpsc::channel();
             let _ = jobs.send((item, sender));
@@ -63,10 +64,13 @@ pub fn in_order<S: Send, I: Send, T: Send, B>(
                 }
                 // A thread that holds the lock is about to take the next job.
                 match queue.try_lock().ok().and_then(|queue| queue.try_recv().ok()) {
-                    Some((item, result)) => drop(result.send(work(own, item))),
+                    Some((item, result)) => {
+                        let _ = result.send(work(own, item));
+                    }
                     None => break next.recv().expect("the other threads do not panic"),
                 }
             };
+
             if let ControlFlow::Break(value) = take(result) {
                 drop(submitted);
                 while next_job().is_ok() {}

@@ -19,7 +19,10 @@ pub fn check(count: usize) -> anyhow::Result<()> {
         drop(closed);
         // Join explicitly: a scope waits only for the closures to return, not for the system to
         // release the threads.
-        waiting.map(|handles| handles.into_iter().for_each(|handle| drop(handle.join())))
+        for handle in waiting? {
+            let _ = handle.join();
+        }
+        io::Result::Ok(())
     });
     started.map_err(|error| {
         let failure =

@@ -15,12 +15,12 @@ use klog::toolkit::properties::providers::Providers;
 use klog::toolkit::properties::{self, Property};
 use klog::types::shown_key;
 
+use super::profiles::Profile;
+use super::registry_keys;
 use crate::args::to_kafka_property;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
-use crate::session::profiles::Profile;
-use crate::session::registry;
 
 pub const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 
@@ -101,7 +101,7 @@ pub fn overrides(key: &str, other: &str) -> bool {
 
 /// Expands a `sasl.jaas.config` with an OAuth or IAM login module into the equivalent properties.
 pub fn login_module(key: &str, value: &str) -> Option<Vec<(&'static str, String)>> {
-    login_module_properties(value).filter(|_| key == "sasl.jaas.config")
+    if key == "sasl.jaas.config" { login_module_properties(value) } else { None }
 }
 
 /// Lists the options of a login module that have no effect. `source` names where the property was
@@ -136,8 +136,8 @@ impl ClientFile {
     /// is no file.
     pub fn read(ctx: &Context) -> anyhow::Result<ClientFile> {
         let Some(path) = ctx.connection.file.as_deref() else { return Ok(ClientFile::default()) };
-        let mut entries: Vec<Property> =
-            read_once(path).with_context(|| path.to_owned())?.iter().map(with_kafka_name).collect();
+        let entries = read_once(path).with_context(|| path.to_owned())?;
+        let mut entries: Vec<Property> = entries.iter().map(with_kafka_name).collect();
         if let Some(Property { line, key, .. }) = entries.iter().find(|entry| {
             ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged)
         }) {
@@ -151,12 +151,14 @@ impl ClientFile {
                 ))
                 .into());
         }
+
         let overridden: Vec<&str> = ctx.connection.properties().map(|(key, _)| key).collect();
         // Skip properties that -X overrides, because their values may be invalid for klog.
         let applies = |entry: &Property| {
-            registry::is_property(&entry.key)
+            registry_keys::is_property(&entry.key)
                 || !overridden.iter().any(|key| overrides(key, &entry.key))
         };
+
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let providers = Providers::take_from(&mut entries);
         let mut unresolved = Vec::new();
@@ -165,7 +167,8 @@ impl ClientFile {
             variables.insert(entry.line, (entry.key.clone(), providers.variables(&entry.value)));
             match providers.resolve(&entry.value) {
                 Ok(value) => {
-                    file.has_variables |= std::mem::replace(&mut entry.value, value) != entry.value
+                    file.has_variables |= value != entry.value;
+                    entry.value = value;
                 }
                 Err(reason) if applies(entry) && is_strict(&entry.key) => {
                     return Err(
@@ -175,23 +178,13 @@ impl ClientFile {
                 Err(_) => unresolved.push(entry.line),
             }
         }
+
         let jaas = entries
             .iter()
             .rfind(|entry| entry.key == "sasl.jaas.config" && applies(entry))
             .cloned();
-        // As in the Java client, a separate property overrides the login module's option,
-        // regardless of their order.
-        let (modules, others): (Vec<Property>, _) =
-            entries.into_iter().partition(|entry| login_module(&entry.key, &entry.value).is_some());
-        let expand_module = |Property { line, key, value }: Property| {
-            login_module(&key, &value).into_iter().flatten().map(move |(key, value)| Property {
-                line,
-                key: key.to_owned(),
-                value,
-            })
-        };
-        let entries: Vec<Property> =
-            modules.into_iter().flat_map(expand_module).chain(others).collect();
+        let entries = expand_login_modules(entries);
+
         let codec = entries
             .iter()
             .rfind(|entry| entry.key == "compression.type")
@@ -218,6 +211,7 @@ impl ClientFile {
                 Some(value) => file.properties.push((entry.key.clone(), value)),
             }
         }
+
         // The file may name brokers in an unknown format, and klog would then connect to other
         // brokers.
         if ignored.len() == entries.len() {
@@ -251,10 +245,10 @@ impl ClientFile {
             self.local_reads
                 .extend(sources.into_iter().map(|source| LocalRead { key: key.clone(), source }));
         }
-        if let Some(path) = value
-            .strip_prefix("file:")
-            .filter(|_| key == TOKEN_ENDPOINT || registry::is_named(key, ISSUER_PROPERTY))
-        {
+
+        let is_token_endpoint =
+            key == TOKEN_ENDPOINT || registry_keys::is_named(key, ISSUER_PROPERTY);
+        if is_token_endpoint && let Some(path) = value.strip_prefix("file:") {
             self.local_reads.push(LocalRead {
                 key: key.to_owned(),
                 source: format!("the token in /{}", path.trim_start_matches('/')),
@@ -280,7 +274,7 @@ impl ClientFile {
     pub fn property(&self, name: &str) -> Option<&str> {
         self.properties
             .iter()
-            .rfind(|(key, _)| key == name || registry::is_named(key, name))
+            .rfind(|(key, _)| key == name || registry_keys::is_named(key, name))
             .map(|(_, value)| value.as_str())
     }
 
@@ -316,17 +310,23 @@ impl ClientFile {
             }
             _ => (),
         }
+
         if let Some(url) =
             self.property(ISSUER_PROPERTY).filter(|url| Some(*url) != saved(ISSUER_PROPERTY))
         {
-            self.withhold(&mut properties, registry::is_oauth_client, (ISSUER_PROPERTY, url), out);
+            self.withhold(
+                &mut properties,
+                registry_keys::is_oauth_client,
+                (ISSUER_PROPERTY, url),
+                out,
+            );
         }
         match (self.property(URL_PROPERTY), saved(URL_PROPERTY)) {
             (Some(url), Some(saved)) if url != saved => {
-                properties.retain(|key, _| !registry::is_property(key))
+                properties.retain(|key, _| !registry_keys::is_property(key))
             }
             // The callers that use the registry report this.
-            (Some(_), None) => properties.retain(|key, _| !registry::is_credential(key)),
+            (Some(_), None) => properties.retain(|key, _| !registry_keys::is_credential(key)),
             _ => (),
         }
         properties
@@ -365,6 +365,23 @@ pub fn withheld(owner: &str, source: &str, key: &str, url: &str) -> String {
     )
 }
 
+/// Replaces each OAuth or IAM login module with the equivalent properties.
+fn expand_login_modules(entries: Vec<Property>) -> Vec<Property> {
+    // As in the Java client, a separate property overrides the login module's option,
+    // regardless of their order.
+    let (modules, others): (Vec<Property>, _) =
+        entries.into_iter().partition(|entry| login_module(&entry.key, &entry.value).is_some());
+    let expand_module = |Property { line, key, value }: Property| {
+        login_module(&key, &value).into_iter().flatten().map(move |(key, value)| Property {
+            line,
+            key: key.to_owned(),
+            value,
+        })
+    };
+
+    modules.into_iter().flat_map(expand_module).chain(others).collect()
+}
+
 fn is_strict(key: &str) -> bool {
     STRICT_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
@@ -373,9 +390,11 @@ fn is_strict(key: &str) -> bool {
 /// it.
 fn read_once(path: &str) -> std::io::Result<&'static Vec<Property>> {
     static ENTRIES: OnceLock<Vec<Property>> = OnceLock::new();
-    ENTRIES
-        .get()
-        .map_or_else(|| properties::read(path).map(|entries| ENTRIES.get_or_init(|| entries)), Ok)
+    if let Some(entries) = ENTRIES.get() {
+        return Ok(entries);
+    }
+    let entries = properties::read(path)?;
+    Ok(ENTRIES.get_or_init(|| entries))
 }
 
 fn with_kafka_name(Property { line, key, value }: &Property) -> Property {
@@ -407,6 +426,7 @@ fn usable_value(
             .hint("use only client credentials, or get the token with --password-command")
             .into());
     }
+
     let level_codec = key.strip_prefix("compression.").and_then(|rest| rest.strip_suffix(".level"));
     // In librdkafka, "probe" selects the system's CA certificates.
     let is_default = key.ends_with(".ca.location") && value == "probe";
@@ -416,12 +436,15 @@ fn usable_value(
     {
         return Ok(None);
     }
+
     // The Java client accepts most values in any case.
     let lowercase = value.to_ascii_lowercase();
     let mut set = |value: &str| ConnectOptions::default().set(probe, key, value);
     match set(value) {
         Ok(()) => Ok(Some(value.clone())),
-        Err(ConfigError::Unknown { .. }) => Ok(registry::is_property(key).then(|| value.clone())),
+        Err(ConfigError::Unknown { .. }) => {
+            Ok(registry_keys::is_property(key).then(|| value.clone()))
+        }
         Err(ConfigError::BadValue { .. })
             if !key.ends_with(".location")
                 && !key.starts_with("sasl.")

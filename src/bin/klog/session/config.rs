@@ -3,17 +3,18 @@
 //! The brokers come from the first of: `-b`, the `-F` file, `KLOG_BROKERS`, the profile, a running
 //! local cluster, `localhost:9092`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use anyhow::Context as _;
 use klog::client::{
-    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, with_port,
+    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, Password, with_port,
 };
 use klog::cluster::{self, ClusterError};
 
 use super::client_file::{self, BOOTSTRAP_SERVERS, ClientFile};
 use super::profiles::{self, Profile, Profiles, SelectedProfile};
-use super::registry;
+use super::registry_keys;
 use crate::args::to_kafka_property;
 use crate::context::Context;
 use crate::error::Failure;
@@ -22,7 +23,7 @@ use crate::output::Output;
 pub const IDEMPOTENCE: &str = "enable.idempotence";
 const VERIFY_CERTIFICATES: &str = "enable.ssl.certificate.verification";
 
-/// Everything needed to open a [`Session`](super::Session).
+/// Everything needed to open a `Session`.
 #[derive(Debug)]
 pub struct SessionConfig {
     pub client: ClientConfig,
@@ -46,7 +47,7 @@ pub(super) enum SecretStore {
 impl SessionConfig {
     /// Returns the local cluster that the bootstrap brokers belong to.
     pub fn local_cluster(&self) -> Option<cluster::Home> {
-        cluster::Home::serving(&self.client.bootstrap_servers).filter(|_| !self.is_tunneled)
+        if self.is_tunneled { None } else { cluster::Home::serving(&self.client.bootstrap_servers) }
     }
 }
 
@@ -123,6 +124,7 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
             .hint("choose the brokers with -b; the properties of both then apply")
             .into());
     }
+
     let environment = std::env::var("KLOG_BROKERS").ok();
     let (chosen, profile) = match choose(given, environment.as_deref(), selected)? {
         Some(chosen) => chosen,
@@ -143,6 +145,7 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
         }
         _ => (),
     }
+
     ctx.repeat_broker_flags_in_hints();
     configure(ctx, Sources { command, profile, password: password_from_env(), file }, chosen)
 }
@@ -181,8 +184,13 @@ pub(super) fn announce_current_profile(name: &str, brokers: &str, out: Output) {
 /// Returns the value of `KLOG_CLUSTER` if `brokers` are not those of the cluster that it names.
 fn ignored_local_cluster(brokers: &str) -> Option<String> {
     let name = cluster::named_by_environment()?;
-    let state = cluster::Home::pick(None).ok().and_then(|home| home.read().ok()?);
+    let state = read_state(cluster::Home::pick(None).ok());
     if state.is_some_and(|state| lead_to(brokers, &state)) { None } else { Some(name) }
+}
+
+/// Reads the state file of a local cluster. An unreadable file counts as no cluster.
+fn read_state(home: Option<cluster::Home>) -> Option<cluster::ClusterState> {
+    home?.read().ok()?
 }
 
 /// Returns whether one of `brokers` is a node of this local cluster.
@@ -261,6 +269,7 @@ pub fn config_for_side(
         ))
         .into());
     }
+
     let profiles = Profiles::read()?;
     let (chosen, profile) = match profiles.profiles.get(side) {
         Some(profile) => {
@@ -270,13 +279,14 @@ pub fn config_for_side(
     };
     // The hint about passing --profile with -b does not apply to one side.
     let chosen = Brokers { unused_profile: None, ..chosen };
+
     // Both sides share KLOG_SASL_PASSWORD, so it does not override the password in a profile.
     let has_own = |profile: &Profile| {
         ["sasl.password", ConnectProperty::PASSWORD_COMMAND, "sasl.jaas.config"]
             .iter()
             .any(|key| profile.properties.contains_key(*key))
     };
-    let password = password_from_env().filter(|_| !profile.is_some_and(has_own));
+    let password = if profile.is_some_and(has_own) { None } else { password_from_env() };
     configure(ctx, Sources { command, profile, password, ..Sources::default() }, chosen)
 }
 
@@ -310,6 +320,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     out.debug(format!("brokers {} ({})", chosen.list, chosen.source));
     let mut client = parse_brokers(&chosen.list, &chosen.source.to_string())?;
     let mut options = ConnectOptions::new(out.hints.diagnostics.clone());
+
     let value = |key: &str| {
         ctx.connection.property(key).or_else(|| Some(profile?.properties.get(key)?.as_str()))
     };
@@ -317,52 +328,23 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
         .into_iter()
         .filter_map(value)
         .any(|value| !value.is_empty());
-    // A secured local cluster supplies defaults. Its password is used only with its own user name.
-    let local = cluster::Home::serving(&client.bootstrap_servers)
-        .filter(|_| !is_tunneled)
-        .and_then(|home| home.read().ok()?);
-    if let Some(state) = local
-        .as_ref()
-        .filter(|_| ctx.connection.property("client.id") == Some(cluster::LAUNCHER_CLIENT_ID))
-    {
-        state.pin_nodes(&mut options);
-    }
-    let mut generated_user = None;
-    if let Some(mut security) = local.map(|state| state.security()) {
-        generated_user = security.login.then(|| {
-            (std::mem::take(&mut security.username), std::mem::take(&mut security.password))
-        });
-        client.security = security;
-    }
+
+    let generated_user =
+        if is_tunneled { None } else { apply_local_cluster(ctx, &mut client, &mut options) };
     for (key, value) in command.defaults {
         client.set(key, value)?;
     }
-    // Skip profile properties that are overridden. Their values may be invalid by now, such as the
-    // path of a deleted file.
-    let mut later: Vec<&str> = file
-        .properties
-        .iter()
-        .map(|(key, _)| key.as_str())
-        .chain(ctx.connection.properties().map(|(key, _)| key))
-        .collect();
-    // Address map entries add to those of the profile.
-    later.retain(|key| *key != ConnectProperty::ADDRESS_MAP);
+
     let from_profile =
         profile.map(|profile| file.applicable_properties(profile, out)).unwrap_or_default();
-    for (key, value) in from_profile
-        .iter()
-        .filter(|(key, _)| !later.iter().any(|later| client_file::overrides(later, key)))
-    {
-        set_property(&mut client, &mut options, key, value).with_context(|| {
-            format!("invalid profile in {}", profiles::path().unwrap_or_default().display())
-        })?;
-    }
+    apply_profile(ctx, &from_profile, &file, &mut client, &mut options)?;
     let saved_secrets =
         [client.security.password.clone(), client.security.oauth.client_secret.clone()];
     let has_saved_command = options.supplies_credentials(&client.security)
         && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND);
     let saved_token_file =
         client.security.oauth.endpoint.clone().filter(|url| url.starts_with("file:"));
+
     for (key, value) in &file.properties {
         set_property(&mut client, &mut options, key, value).with_context(|| file.path.clone())?;
     }
@@ -374,27 +356,17 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let as_written = ClientConfig::new(&format!("{},{in_profile}", chosen.list)).security;
     client.security.tls |= as_written.tls;
     client.security.login |= as_written.login;
+
     let had_command = options.supplies_credentials(&client.security);
     let saved_password = client.security.password.reveal().to_owned();
-    for (key, value) in password
-        .as_deref()
-        .map(|password| ("sasl.password", password))
-        .iter()
-        .chain(command.required)
-    {
+    if let Some(password) = &password {
+        options.set(&mut client, "sasl.password", password)?;
+    }
+    for (key, value) in command.required {
         options.set(&mut client, key, value)?;
     }
-    for property in &ctx.connection.property {
-        let Some((key, value)) = property.split_once('=').map(to_kafka_property) else {
-            return Err(Failure::usage(format!(
-                "invalid -X '{}': expected KEY=VALUE",
-                klog::types::shown_key(property)
-            ))
-            .into());
-        };
-        set_property(&mut client, &mut options, key, value)?;
-        client_file::report_ignored_options("-X", key, value, out);
-    }
+    apply_explicit_properties(ctx, &mut client, &mut options)?;
+
     let is_supplied = options.supplies_credentials(&client.security);
     let secrets = [&client.security.password, &client.security.oauth.client_secret];
     let uses_saved_secret = saved_secrets
@@ -406,7 +378,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let mut secret_store = uses_saved_secret.then_some(SecretStore::Profile);
     let lacks_user = client.security.username.is_empty()
         && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
-    if let Some((user, generated)) = generated_user.filter(|_| lacks_user) {
+    if lacks_user && let Some((user, generated)) = generated_user {
         client.security.username = user;
         // KLOG_SASL_PASSWORD alone is probably meant for another cluster.
         if saved_password.is_empty() && ctx.connection.property("sasl.password").is_none() {
@@ -414,6 +386,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
             secret_store = secret_store.or(Some(SecretStore::LocalCluster));
         }
     }
+
     if client.security.login && !client.security.username.is_empty() {
         let used = client.security.password.reveal();
         if is_supplied {
@@ -434,6 +407,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
             );
         }
     }
+
     // Set it again, so that a later `acks` causes an error instead of silently disabling
     // idempotence.
     if let Some(wanted) = ctx.connection.property(IDEMPOTENCE) {
@@ -441,11 +415,13 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     }
     // KLOG_SASL_PASSWORD may be meant for other brokers, so it does not replace a configured OAuth
     // client secret.
-    if let Some(password) =
-        password.filter(|_| !is_supplied && client.security.oauth.client_secret.reveal().is_empty())
+    if !is_supplied
+        && client.security.oauth.client_secret.reveal().is_empty()
+        && let Some(password) = password
     {
         client.set("sasl.oauthbearer.client.secret", &password)?;
     }
+
     if client.security.tls
         && client.security.any_certificate
         && ctx.connection.property(VERIFY_CERTIFICATES).is_none()
@@ -454,8 +430,79 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     }
     let destination =
         client_file::with_token_endpoint(&chosen.list, client.security.oauth.endpoint.as_deref());
-    file.report_local_reads(|key| !registry::is_property(key), &destination, out);
+    file.report_local_reads(|key| !registry_keys::is_property(key), &destination, out);
     Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, secret_store, out })
+}
+
+/// Applies the defaults of the local cluster that the brokers belong to. Returns its generated user
+/// and password without applying them, because that password is used only with its own user name.
+fn apply_local_cluster(
+    ctx: &Context,
+    client: &mut ClientConfig,
+    options: &mut ConnectOptions,
+) -> Option<(String, Password)> {
+    let state = read_state(cluster::Home::serving(&client.bootstrap_servers))?;
+    if ctx.connection.property("client.id") == Some(cluster::LAUNCHER_CLIENT_ID) {
+        state.pin_nodes(options);
+    }
+
+    client.security = state.security();
+    if !client.security.login {
+        return None;
+    }
+    let username = std::mem::take(&mut client.security.username);
+    let password = std::mem::take(&mut client.security.password);
+    Some((username, password))
+}
+
+/// Applies the properties of a profile.
+fn apply_profile(
+    ctx: &Context,
+    from_profile: &BTreeMap<String, String>,
+    file: &ClientFile,
+    client: &mut ClientConfig,
+    options: &mut ConnectOptions,
+) -> anyhow::Result<()> {
+    // Skip profile properties that are overridden. Their values may be invalid by now, such as the
+    // path of a deleted file.
+    let mut later: Vec<&str> = file
+        .properties
+        .iter()
+        .map(|(key, _)| key.as_str())
+        .chain(ctx.connection.properties().map(|(key, _)| key))
+        .collect();
+    // Address map entries add to those of the profile.
+    later.retain(|key| *key != ConnectProperty::ADDRESS_MAP);
+
+    for (key, value) in from_profile
+        .iter()
+        .filter(|(key, _)| !later.iter().any(|later| client_file::overrides(later, key)))
+    {
+        set_property(client, options, key, value).with_context(|| {
+            format!("invalid profile in {}", profiles::path().unwrap_or_default().display())
+        })?;
+    }
+    Ok(())
+}
+
+/// Applies the `-X` properties.
+fn apply_explicit_properties(
+    ctx: &Context,
+    client: &mut ClientConfig,
+    options: &mut ConnectOptions,
+) -> anyhow::Result<()> {
+    for property in &ctx.connection.property {
+        let Some((key, value)) = property.split_once('=').map(to_kafka_property) else {
+            return Err(Failure::usage(format!(
+                "invalid -X '{}': expected KEY=VALUE",
+                klog::types::shown_key(property)
+            ))
+            .into());
+        };
+        set_property(client, options, key, value)?;
+        client_file::report_ignored_options("-X", key, value, ctx.out);
+    }
+    Ok(())
 }
 
 /// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not
@@ -466,7 +513,7 @@ fn set_property(
     key: &str,
     value: &str,
 ) -> Result<(), ConfigError> {
-    if registry::is_property(key) { Ok(()) } else { options.set(client, key, value) }
+    if registry_keys::is_property(key) { Ok(()) } else { options.set(client, key, value) }
 }
 
 /// Strips a prefix such as `SASL_SSL://`.

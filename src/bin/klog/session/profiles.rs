@@ -65,7 +65,10 @@ pub fn path() -> Option<PathBuf> {
 impl Profiles {
     /// Reads the file. A missing file has no profiles.
     pub fn read() -> anyhow::Result<Profiles> {
-        path().map_or_else(|| Ok(Profiles::default()), |path| Profiles::read_from(&path))
+        match path() {
+            Some(path) => Profiles::read_from(&path),
+            None => Ok(Profiles::default()),
+        }
     }
 
     /// Updates the file atomically. Concurrent readers see the old contents, and concurrent updates
@@ -77,11 +80,7 @@ impl Profiles {
         // replace it.
         let path = path.canonicalize().unwrap_or(path);
         let dir = path.parent().unwrap_or(Path::new("."));
-        let create_dir = || std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        let lock = || {
-            create_dir().and_then(|()| File::open(dir)).and_then(|file| file.lock().map(|()| file))
-        };
-        let _lock = lock().with_context(|| dir.display().to_string())?;
+        let _lock = lock_dir(dir).with_context(|| dir.display().to_string())?;
         let mut profiles = Profiles::read_from(&path)?;
         change(&mut profiles)?;
         profiles.write(&path).with_context(|| path.display().to_string())
@@ -134,6 +133,7 @@ impl Profiles {
         // process.
         let temporary = dir.join(".config.yaml.new");
         let _ = std::fs::remove_file(&temporary);
+
         // The file may hold passwords, so never reuse an existing one, which could belong to
         // another user.
         let mut file = std::fs::OpenOptions::new()
@@ -143,15 +143,28 @@ impl Profiles {
             .open(&temporary)?;
         // Under `sudo`, give the file to the directory's owner. This fails harmlessly for other
         // users than root.
-        let _ = dir.metadata().and_then(|owner| fchown(&file, Some(owner.uid()), None));
+        if let Ok(owner) = dir.metadata() {
+            let _ = fchown(&file, Some(owner.uid()), None);
+        }
+
         file.write_all(serde_yaml::to_string(self)?.as_bytes())?;
         file.sync_all()?;
         std::fs::rename(&temporary, path)?;
         // Make the rename durable. Errors are ignored, because not every file system can sync a
         // directory.
-        let _ = std::fs::File::open(dir).and_then(|dir| dir.sync_all());
+        if let Ok(dir) = File::open(dir) {
+            let _ = dir.sync_all();
+        }
         Ok(())
     }
+}
+
+/// Creates the directory and locks it until the returned file is dropped.
+fn lock_dir(dir: &Path) -> std::io::Result<File> {
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+    let file = File::open(dir)?;
+    file.lock()?;
+    Ok(file)
 }
 
 #[cfg(test)]

@@ -5,17 +5,17 @@ use anyhow::Context as _;
 use klog::client::{ClientConfig, ConnectOptions, ConnectProperty};
 use klog::cluster::Service;
 use klog::registry::{
-    ISSUER_PROPERTY, RegistryClient, RegistryConfig, RegistryProperty, URL_PROPERTY,
-    USER_INFO_PROPERTY,
+    ISSUER_PROPERTY, RegistryClient, RegistryConfig, URL_PROPERTY, USER_INFO_PROPERTY,
 };
 
-use super::SessionConfig;
 use super::client_file::{self, ClientFile};
-use super::config::{BrokerSource, SecretStore, announce_current_profile};
+use super::config::{self, BrokerSource, SecretStore, SessionConfig, announce_current_profile};
 use super::profiles::Profiles;
+use super::registry_keys::{is_credential, is_named, is_oauth_client, is_property};
 use crate::args::to_kafka_property;
 use crate::context::Context;
 use crate::error::Failure;
+use crate::output::Output;
 
 const URL_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_URL";
 const USER_INFO_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_USER_INFO";
@@ -78,36 +78,13 @@ impl Source {
     }
 }
 
-/// Whether `key` configures the registry client instead of the Kafka client.
-pub fn is_property(key: &str) -> bool {
-    RegistryProperty::find(key).is_some()
-}
-
-/// Whether `key` is a spelling of the registry property `name`.
-pub fn is_named(key: &str, name: &str) -> bool {
-    RegistryProperty::find(key).is_some_and(|property| property.key == name)
-}
-
-/// Whether `key` is the registry's OAuth client id or secret.
-pub fn is_oauth_client(key: &str) -> bool {
-    RegistryProperty::find(key)
-        .is_some_and(|property| property.key.starts_with("bearer.auth.client."))
-}
-
-/// Whether `key` is, or leads to, a secret that the registry receives.
-pub fn is_credential(key: &str) -> bool {
-    is_oauth_client(key)
-        || [USER_INFO_PROPERTY, "bearer.auth.token", ISSUER_PROPERTY]
-            .iter()
-            .any(|name| is_named(key, name))
-}
-
 /// Like [`find`], but it is an error if no registry is known.
 pub fn require(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<RegistryClient> {
     let hint = format!(
         "pass --registry URL, set {URL_VARIABLE}, or start a local cluster with '--with registry'"
     );
-    Ok(find(ctx, flag_url)?.ok_or_else(|| {
+    let client = find(ctx, flag_url)?;
+    Ok(client.ok_or_else(|| {
         Failure::failed("no_registry", "no schema registry is configured").hint(hint)
     })?)
 }
@@ -119,28 +96,18 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     let quiet = ctx.quiet();
     let file = ClientFile::read(&quiet)?;
     let sources = sources(&quiet, &file, flag_url)?;
+
     let with_url = sources.iter().find_map(|source| Some((source.url()?, source)));
     let (mut config, origin) = match with_url {
         Some((url, Source { name, .. })) => {
             (RegistryConfig::new(url).with_context(|| name.clone())?, name.as_str())
         }
         None => {
-            let session = super::config(&quiet)?;
-            let home = session.local_cluster();
-            let SessionConfig { client, options, brokers, .. } = session;
-            let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else {
-                return Ok(None);
-            };
-            if let BrokerSource::LocalCluster(name) = &brokers.source {
-                super::config::name_local_cluster(name, ctx.out);
-            }
-            let mut config = RegistryConfig::new(&url)?;
-            if client.security.login {
-                config.inherit_sasl(client.security, options);
-            }
+            let Some(config) = local_registry(&quiet, ctx.out)? else { return Ok(None) };
             (config, "the local cluster")
         }
     };
+
     // A stored secret goes only to a registry that is stored with it, or that the command line
     // names.
     let is_from_elsewhere = with_url.is_some_and(|(_, source)| {
@@ -150,6 +117,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     let withheld = |owner: &str, config: &RegistryConfig| {
         client_file::withheld(owner, origin, URL_PROPERTY, config.url())
     };
+
     let applicable: Vec<&Source> =
         sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
     let is_in_profile =
@@ -169,21 +137,22 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         if withholds && source.properties.iter().any(|(key, _)| is_credential(key)) {
             ctx.out.warn_once(withheld(&source.name, &config));
         }
+
         let is_dropped = |key: &str| {
             (has_other_issuer && is_oauth_client(key)) || (withholds && is_credential(key))
         };
-        let mut properties = source.properties.iter().filter(|(key, _)| !is_dropped(key));
-        properties
-            .try_for_each(|(key, value)| config.set(key, value))
-            .with_context(|| source.name.clone())?;
+        for (key, value) in source.properties.iter().filter(|(key, _)| !is_dropped(key)) {
+            config.set(key, value).with_context(|| source.name.clone())?;
+        }
     }
     if let Some((url, name)) =
         sources.iter().find_map(|source| Some((source.proxy.as_ref()?, &source.name)))
     {
         config.set_proxy(url).with_context(|| name.clone())?;
     }
+
     if config.inherits_sasl() {
-        let SessionConfig { client, options, secret_store, .. } = super::config(&quiet)?;
+        let SessionConfig { client, options, secret_store, .. } = config::config(&quiet)?;
         let owner = match secret_store {
             Some(SecretStore::Profile) if is_foreign && !is_in_profile => Some("the profile"),
             Some(SecretStore::LocalCluster)
@@ -207,6 +176,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
             ctx.out,
         );
     }
+
     if sources.iter().any(|source| source.kind == SourceKind::File && source.applies_to(&config)) {
         file.report_local_reads(
             is_property,
@@ -223,9 +193,27 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     Ok(Some(RegistryClient::new(config)?))
 }
 
+/// Returns the config for the registry of the local cluster whose brokers are in use.
+fn local_registry(quiet: &Context, out: Output) -> anyhow::Result<Option<RegistryConfig>> {
+    let session = config::config(quiet)?;
+    let home = session.local_cluster();
+    let SessionConfig { client, options, brokers, .. } = session;
+    let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else {
+        return Ok(None);
+    };
+    if let BrokerSource::LocalCluster(name) = &brokers.source {
+        config::name_local_cluster(name, out);
+    }
+    let mut config = RegistryConfig::new(&url)?;
+    if client.security.login {
+        config.inherit_sasl(client.security, options);
+    }
+    Ok(Some(config))
+}
+
 /// Returns whether `config` names only the registry of the local cluster whose brokers are in use.
 fn is_local_registry(ctx: &Context, config: &RegistryConfig) -> bool {
-    let home = super::config::selected_local_cluster(ctx);
+    let home = config::selected_local_cluster(ctx);
     home.and_then(|home| home.service_url(Service::Registry))
         .is_some_and(|url| url == config.url().replace("//localhost:", "//127.0.0.1:"))
 }
@@ -249,6 +237,7 @@ fn sources(
         }
         explicit.push((key.to_owned(), value.to_owned()));
     }
+
     let flag = flag_url.map(|url| (URL_PROPERTY.to_owned(), url.to_owned()));
     let variables = [(URL_PROPERTY, URL_VARIABLE), (USER_INFO_PROPERTY, USER_INFO_VARIABLE)];
     let variables = variables
@@ -260,11 +249,12 @@ fn sources(
         Source::new(SourceKind::File, &file.path, file.properties.clone()),
         Source::new(SourceKind::Environment, "the environment", variables),
     ];
+
     let selected = profiles.select(ctx.connection.profile.as_deref())?;
     let brokers = std::env::var("KLOG_BROKERS").ok();
     // Schema ids mean something else in another cluster, so a profile's registry is used only with
     // its brokers.
-    let chosen = super::config::choose(
+    let chosen = config::choose(
         file.brokers_with_override(ctx.connection.explicit_brokers()),
         brokers.as_deref(),
         selected,

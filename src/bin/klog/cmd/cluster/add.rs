@@ -2,6 +2,7 @@
 
 use klog::client::TRANSACTIONS_TOPIC;
 use klog::cluster::{Cluster, PortChoice};
+use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, current_exe, interruptible_by, parse_port, runtime, with_unset_hint};
@@ -16,6 +17,13 @@ struct AddArgs {
     /// Port of the new node [default: auto]
     #[arg(long, value_name = "PORT|auto", default_value = "auto", value_parser = parse_port)]
     port: PortChoice,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct AddedNode {
+    id: i32,
+    address: String,
 }
 
 pub fn command() -> Subcommand {
@@ -39,6 +47,7 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         PortChoice::Auto => None,
         PortChoice::From(port) => Some(port),
     };
+
     let added = runtime()?.block_on(async {
         let mut ends = signals::listen()?;
         let mut cluster =
@@ -48,14 +57,14 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         let voters_count =
             |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
         let voters_before = voters_count(&cluster);
-        if let Err(error) =
-            interruptible_by(&mut ends, out, "starting the node", cluster.add(id, port, &program))
-                .await
-        {
-            if interruptible_by(&mut ends, out, "unregistering the node", cluster.forget(id))
-                .await
-                .is_err()
-            {
+
+        let adding = cluster.add(id, port, &program);
+        let added = interruptible_by(&mut ends, out, "starting the node", adding).await;
+        if let Err(error) = added {
+            let forgotten =
+                interruptible_by(&mut ends, out, "unregistering the node", cluster.forget(id))
+                    .await;
+            if forgotten.is_err() {
                 out.warn(format!(
                     "node {id} may still be registered; run 'klog cluster add' to start it again"
                 ));
@@ -67,16 +76,19 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
             }
             return Err(error);
         }
+
         // The node is now a member, even if a signal interrupts the remaining checks.
         let address = cluster.state().node(id)?.address();
-        match out.json {
-            true => out.print_json(&json!({ "id": id.get(), "address": address }))?,
-            false => out.line(format!("{id}\t{address}"))?,
+        if out.json {
+            out.print_json(&json!(AddedNode { id: id.get(), address }))?;
+        } else {
+            out.line(format!("{id}\t{address}"))?;
         }
+
         let under_replicated = async { Ok(cluster.state().narrow_topics().await) };
-        for topic in
-            interruptible_by(&mut ends, out, "checking internal topics", under_replicated).await?
-        {
+        let topics =
+            interruptible_by(&mut ends, out, "checking internal topics", under_replicated).await?;
+        for topic in topics {
             out.warn(format!(
                 "{topic} has too few replicas to survive a node failure; run 'klog topic replicas \
                  {topic} -r 3'"

@@ -1,9 +1,12 @@
 //! `klog cluster corrupt`: changes one byte in a node's replica of a topic.
 
+use std::path::Path;
+
 use anyhow::Context as _;
 use klog::cluster::Cluster;
 use klog::inspect;
 use klog::types::{BrokerId, Offset, TopicPartition, visible};
+use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, parse_node_id, runtime};
@@ -35,6 +38,17 @@ struct CorruptArgs {
     cluster: ClusterArgs,
 }
 
+/// The result for `--json`.
+#[derive(Serialize)]
+struct CorruptedBatch<'a> {
+    node: i32,
+    topic: &'a str,
+    partition: i32,
+    offset: i64,
+    file: &'a Path,
+    position: u64,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("corrupt", "Corrupt a record batch on one node's disk", run)
         .details(
@@ -60,6 +74,7 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
     let state = Cluster::peek(&home)?;
     let data = &state.node(id)?.data;
     let partitions = inspect::partitions(data).with_context(|| data.display().to_string())?;
+
     let is_selected = |candidate: &&inspect::Partition| {
         candidate.topic == topic
             && !candidate.segments.is_empty()
@@ -76,21 +91,24 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
                 args.yes,
             )?;
         }
+
         let corrupted = inspect::corrupt(partition, i64::try_from(from).unwrap_or(i64::MAX))
             .with_context(|| partition.folder.display().to_string())?;
         let Some(inspect::Corrupted { file, position, offset, .. }) = corrupted else { continue };
         if let Some((tp, at)) = TopicPartition::parse(name).zip(Offset::new(offset)) {
             // A node that does not respond finds the damage at its next start or scrub.
             runtime()?.block_on(async {
-                Some(Cluster::open(&home).await.ok()?.request_verification(id, &tp, at).await)
+                if let Ok(cluster) = Cluster::open(&home).await {
+                    let _ = cluster.request_verification(id, &tp, at).await;
+                }
             });
         }
+
         if out.json {
             let node = id.get();
             let partition = partition.number;
-            out.print_json(
-                &json!({ "node": node, "topic": topic, "partition": partition, "offset": offset, "file": file, "position": position }),
-            )?;
+            let batch = CorruptedBatch { node, topic, partition, offset, file: &file, position };
+            out.print_json(&json!(batch))?;
         } else {
             out.info(format!(
                 "corrupted the batch with offset {offset} of {name} on node {id}: byte {position} \
@@ -100,6 +118,7 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         return Ok(());
     }
+
     let message = format!("node {id} has no matching records of topic '{}'", visible(topic));
     Err(Failure::failed("no_records", message)
         .hint("see its replicas and offsets with 'klog topic describe'")

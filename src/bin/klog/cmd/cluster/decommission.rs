@@ -3,6 +3,7 @@
 
 use klog::cluster::{Cluster, DrainProgress, Home, PlannedReassignment};
 use klog::types::BrokerId;
+use serde::Serialize;
 use serde_json::json;
 
 use super::rm::note_if_kept;
@@ -10,7 +11,7 @@ use super::{ClusterArgs, interruptible_by, parse_node_id, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::Output;
-use crate::output::report::{count_of, list_of};
+use crate::output::report::{Row, count_of, list_of};
 use crate::process::signals;
 
 #[derive(clap::Args)]
@@ -26,6 +27,37 @@ struct DecommissionArgs {
     /// Show the reassignments without making them
     #[arg(long)]
     dry_run: bool,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct Decommission<'a> {
+    id: i32,
+    moves: Vec<ReassignmentRow<'a>>,
+    removed: bool,
+}
+
+/// A partition's replicas without the node.
+#[derive(Serialize)]
+struct ReassignmentRow<'a> {
+    topic: &'a str,
+    partition: i32,
+    replicas: Vec<i32>,
+}
+
+impl ReassignmentRow<'_> {
+    fn new((tp, to): &PlannedReassignment) -> ReassignmentRow<'_> {
+        let replicas = to.iter().map(|id| id.get()).collect();
+        ReassignmentRow { topic: tp.topic.as_str(), partition: tp.partition.get(), replicas }
+    }
+}
+
+impl Row for ReassignmentRow<'_> {
+    const HEADERS: &'static [&'static str] = &["topic", "partition", "replicas"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.topic.to_owned(), self.partition.to_string(), list_of(&self.replicas)]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -50,6 +82,7 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
     let runtime = runtime()?;
     // Do not take the lock yet, so that other commands need not wait for the prompt.
     let state = Cluster::peek(&home)?;
+
     // There is nothing to roll back yet, so signals keep their default action here and at the
     // prompt.
     let mut moves =
@@ -57,6 +90,7 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
     if dry_run || !yes {
         show_moves(&moves, out)?;
     }
+
     if !dry_run {
         let data = &state.node(id)?.data;
         let question = format!(
@@ -75,12 +109,10 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info(format!("removed node {id} from cluster '{}'", state.name));
         note_if_kept(data, out);
     }
+
     if out.json {
-        let object = |(tp, to): &PlannedReassignment| {
-            let replicas: Vec<i32> = to.iter().map(|id| id.get()).collect();
-            json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "replicas": replicas })
-        };
-        out.print_json(&json!({ "id": id.get(), "moves": moves.iter().map(object).collect::<Vec<_>>(), "removed": !dry_run }))?;
+        let moves = moves.iter().map(ReassignmentRow::new).collect();
+        out.print_json(&json!(Decommission { id: id.get(), moves, removed: !dry_run }))?;
     }
     Ok(())
 }
@@ -89,10 +121,8 @@ fn show_moves(moves: &[PlannedReassignment], out: Output) -> anyhow::Result<()> 
     if out.json {
         return Ok(());
     }
-    let row = |(tp, to): &PlannedReassignment| {
-        vec![tp.topic.to_string(), tp.partition.to_string(), list_of(to)]
-    };
-    out.table(&["topic", "partition", "replicas"], &moves.iter().map(row).collect::<Vec<_>>())?;
+    let rows: Vec<_> = moves.iter().map(|planned| ReassignmentRow::new(planned).cells()).collect();
+    out.table(ReassignmentRow::HEADERS, &rows)?;
     Ok(())
 }
 
@@ -106,24 +136,19 @@ async fn remove_node(
     let mut cluster =
         interruptible_by(&mut ends, out, "waiting for another command", Cluster::open(home))
             .await?;
+
     let mut progress = DrainProgress::default();
     let removal = async {
         cluster.drain(id, &mut progress).await?;
         cluster.decommission(id, &mut progress).await
     };
-    if let Err(error) =
-        interruptible_by(&mut ends, out, "reassigning partitions and removing the node", removal)
-            .await
-    {
-        if interruptible_by(
-            &mut ends,
-            out,
-            "cancelling reassignments",
-            cluster.call_off(id, &progress),
-        )
-        .await
-        .is_err()
-        {
+    let label = "reassigning partitions and removing the node";
+    let removed = interruptible_by(&mut ends, out, label, removal).await;
+    if let Err(error) = removed {
+        let cancelling = cluster.call_off(id, &progress);
+        let cancelled =
+            interruptible_by(&mut ends, out, "cancelling reassignments", cancelling).await;
+        if cancelled.is_err() {
             out.warn(format!(
                 "reassignments from node {id} may still be in progress; list them with 'klog \
                  topic replicas'"

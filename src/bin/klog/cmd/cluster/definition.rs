@@ -9,9 +9,9 @@ use klog::cluster::{
 };
 use klog::config;
 
-use super::compose::{self, Project, Summary};
 use super::{NamedClusterArgs, select_home};
 use crate::args::items;
+use crate::containers::compose::{self, Project, Summary};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
@@ -78,16 +78,53 @@ impl DefinitionArgs {
         saved_expose: &dyn Fn(&str) -> Option<String>,
         out: Output,
     ) -> Result<(Description, Environment, Option<Summary>), Failure> {
-        let mut changes = Vec::from_iter(self.tls.then_some(OptionChange::Tls(true)));
+        let changes = self.option_changes()?;
+
+        if let Some((first, overrides)) = compose_files(&self.file)? {
+            let (mut description, mut environment, summary) = compose::load(
+                first,
+                overrides,
+                &compose::Flags { port, changes: &changes, saved_expose },
+                out,
+            )?;
+            let by_flag = self.broker_configs(BTreeMap::new())?;
+            for node in description.nodes.iter_mut().flatten() {
+                node.settings.retain(|key, _| !by_flag.contains_key(key));
+            }
+            environment.changes.extend(changes);
+            return Ok((description, environment, Some(summary)));
+        }
+
+        let (description, mut environment) = match self.file.first() {
+            Some(file) => Environment::read(file)?,
+            None => Default::default(),
+        };
+        if self.has_file() {
+            environment.changes.push(OptionChange::Compose(None));
+        }
+        environment.changes.extend(changes);
+        super::secrets::resolve(&mut environment, out)?;
+        Ok((description, environment, None))
+    }
+
+    /// Parses the flags that turn options and services on or off.
+    fn option_changes(&self) -> Result<Vec<OptionChange>, Failure> {
+        let mut changes = Vec::new();
+        if self.tls {
+            changes.push(OptionChange::Tls(true));
+        }
         if self.registry_authorize {
             changes.push(OptionChange::RegistryAuthorize(true));
         }
+
         let mut add =
             |flag: &str, values: Vec<&str>, parse: fn(&str) -> Result<OptionChange, String>| {
-                let parsed: Result<Vec<_>, _> = values.into_iter().map(parse).collect();
-                parsed
-                    .map(|parsed| changes.extend(parsed))
-                    .map_err(|reason| Failure::usage(format!("--{flag}: {reason}")))
+                for value in values {
+                    let change = parse(value)
+                        .map_err(|reason| Failure::usage(format!("--{flag}: {reason}")))?;
+                    changes.push(change);
+                }
+                Ok::<(), Failure>(())
             };
         add("sasl", Vec::from_iter(self.sasl.as_deref()), OptionChange::sasl)?;
         add("expose", Vec::from_iter(self.expose.as_deref()), OptionChange::expose)?;
@@ -97,29 +134,7 @@ impl DefinitionArgs {
             self.without.iter().flat_map(|list| items(list)).collect(),
             OptionChange::without,
         )?;
-        if let Some((first, overrides)) = compose_files(&self.file)? {
-            let (mut description, mut environment, summary) = compose::load(
-                first,
-                overrides,
-                &compose::Flags { port, changes: &changes, saved_expose },
-                out,
-            )?;
-            let by_flag = self.broker_configs(BTreeMap::new())?;
-            description
-                .nodes
-                .iter_mut()
-                .flatten()
-                .for_each(|node| node.settings.retain(|key, _| !by_flag.contains_key(key)));
-            environment.changes.extend(changes);
-            return Ok((description, environment, Some(summary)));
-        }
-        let (description, mut environment) =
-            self.file.first().map(|file| Environment::read(file)).transpose()?.unwrap_or_default();
-        environment.changes.extend(
-            self.has_file().then_some(OptionChange::Compose(None)).into_iter().chain(changes),
-        );
-        super::secrets::resolve(&mut environment, out)?;
-        Ok((description, environment, None))
+        Ok(changes)
     }
 
     /// Applies `--set` on top of the broker configs from the file.
@@ -149,8 +164,8 @@ impl DefinedClusterArgs {
     pub fn home(&self, ctx: &Context) -> Result<Home, Failure> {
         let Some(file) = self.file.first() else { return self.named.home(ctx) };
         let Some((first, overrides)) = compose_files(&self.file)? else {
-            let name = Environment::read(file)?
-                .0
+            let (description, _) = Environment::read(file)?;
+            let name = description
                 .name
                 .or_else(named_by_environment)
                 .unwrap_or_else(|| DEFAULT_NAME.to_owned());
@@ -195,6 +210,7 @@ pub fn warn_ignored_configs(plan: &klog::cluster::Plan, out: Output) {
             out.warn(format!("{key} is ignored in a local cluster: {instead}"));
         }
     }
+
     for key in all()
         .flat_map(BTreeMap::keys)
         .filter(|key| config::start_key(key).is_some_and(config::Key::is_sensitive))
@@ -210,6 +226,7 @@ pub fn warn_ignored_configs(plan: &klog::cluster::Plan, out: Output) {
              'klog cluster up --port'",
         );
     }
+
     let nodes_count =
         || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
     if plan.settings.contains_key("advertised.listeners") && nodes_count() != Some(1) {

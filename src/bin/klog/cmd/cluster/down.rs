@@ -1,6 +1,7 @@
 //! `klog cluster down`: stops all nodes of a local cluster.
 
 use klog::cluster::Cluster;
+use serde::Serialize;
 use serde_json::json;
 
 use super::definition::DefinedClusterArgs;
@@ -8,6 +9,13 @@ use super::{interruptible, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::report::format_nodes;
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct StoppedCluster<'a> {
+    name: &'a str,
+    stopped: &'a [i32],
+}
 
 pub fn command() -> Subcommand {
     Subcommand::new("down", "Stop a local cluster and keep its data", run)
@@ -23,21 +31,25 @@ fn run(args: DefinedClusterArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.home(ctx)?;
     let (name, stopped) = runtime()?.block_on(interruptible(out, "stopping the nodes", async {
         let mut cluster = Cluster::open(&home).await?;
-        Ok((cluster.state().name.clone(), cluster.down().await?))
+        let name = cluster.state().name.clone();
+        let stopped = cluster.down().await?;
+        Ok((name, stopped))
     }))?;
+
     for stopped in stopped.iter().filter(|stopped| stopped.killed) {
         out.warn(format!("node {} did not stop and was killed", stopped.id));
     }
     let ids: Vec<i32> = stopped.iter().map(|stopped| stopped.id.get()).collect();
     if out.json {
-        out.print_json(&json!({ "name": name, "stopped": ids }))?;
+        out.print_json(&json!(StoppedCluster { name: &name, stopped: &ids }))?;
     }
-    match ids.is_empty() {
-        true => out.info(format!("cluster '{name}' is not running")),
-        false => out.info(format!(
+    if ids.is_empty() {
+        out.info(format!("cluster '{name}' is not running"));
+    } else {
+        out.info(format!(
             "cluster '{name}': {} stopped; data is kept until you run 'klog cluster rm'",
             format_nodes(ids)
-        )),
+        ));
     }
     Ok(())
 }

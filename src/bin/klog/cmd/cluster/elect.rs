@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use klog::client::{ClientError, ErrorCode, TRANSACTIONS_TOPIC, Topics};
 use klog::toolkit::reset::TopicSelection;
 use klog::types::{BrokerId, TopicPartition};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args;
 use crate::command::{Names, Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::output::report::{OldReport, list_of};
+use crate::output::report::{Report, Row, list_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -32,6 +32,44 @@ struct ElectArgs {
     dry_run: bool,
 }
 
+/// The result of a partition's election. It also identifies a failed one.
+#[derive(Serialize)]
+struct ElectionRow {
+    topic: String,
+    partition: i32,
+    result: String,
+}
+
+impl ElectionRow {
+    fn new(tp: &TopicPartition, result: &str) -> ElectionRow {
+        ElectionRow {
+            topic: tp.topic.to_string(),
+            partition: tp.partition.get(),
+            result: result.to_owned(),
+        }
+    }
+
+    /// One of `candidates` would become the leader.
+    fn predicted(tp: &TopicPartition, candidates: &[&BrokerId]) -> ElectionRow {
+        let one_of = if candidates.len() > 1 { "one of " } else { "" };
+        ElectionRow::new(tp, &format!("{one_of}{} would lead", list_of(candidates)))
+    }
+}
+
+impl Row for ElectionRow {
+    const HEADERS: &'static [&'static str] = &["topic", "partition", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.topic.clone(), self.partition.to_string(), self.result.clone()]
+    }
+}
+
+/// Identifies a topic whose partitions could not be listed.
+#[derive(Serialize)]
+struct TopicKey<'a> {
+    topic: &'a str,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("elect", "Run a preferred or unclean leader election", run)
         .details(
@@ -51,7 +89,7 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let unclean = args.unclean;
     let session = Session::open_current(ctx)?;
-    let mut report = OldReport::new(out, "partitions", &["topic", "partition", "result"]);
+    let mut report = Report::new(out, "partitions");
     let selected = select_partitions(&args.topic, &session, &mut report);
     if args.dry_run {
         if unclean {
@@ -60,6 +98,7 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
         predict(&session, selected.as_deref(), unclean, &mut report)?;
         return report.finish();
     }
+
     if unclean {
         let what =
             selected.as_ref().map_or_else(|| "all partitions without a leader".to_owned(), list_of);
@@ -70,6 +109,7 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
     if selected.as_ref().is_some_and(Vec::is_empty) {
         return report.finish();
     }
+
     let elected =
         session.block_on(session.client.admin().elect_leaders(selected.as_deref(), unclean))?;
     if unclean
@@ -83,20 +123,15 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
              producers reconnect",
         );
     }
+
     for (tp, outcome) in elected {
-        let object = |result: &str| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "result": result });
-        let result = match outcome {
-            Ok(()) => "elected",
-            Err(error) if error.code() == Some(ErrorCode::ElectionNotNeeded) => "leads already",
-            Err(error) => {
-                report.fail(object("failed"), error);
-                continue;
+        match outcome {
+            Ok(()) => report.add(ElectionRow::new(&tp, "elected")),
+            Err(error) if error.code() == Some(ErrorCode::ElectionNotNeeded) => {
+                report.add(ElectionRow::new(&tp, "leads already"));
             }
-        };
-        report.add(
-            vec![tp.topic.to_string(), tp.partition.to_string(), result.to_owned()],
-            object(result),
-        );
+            Err(error) => report.fail(ElectionRow::new(&tp, "failed"), error),
+        }
     }
     report.finish()
 }
@@ -106,7 +141,7 @@ fn predict(
     session: &Session,
     selected: Option<&[TopicPartition]>,
     unclean: bool,
-    report: &mut OldReport,
+    report: &mut Report<ElectionRow>,
 ) -> anyhow::Result<()> {
     let cluster = session.block_on(session.client.metadata(Topics::All))?;
     for topic in cluster.topics.values() {
@@ -120,6 +155,7 @@ fn predict(
             if !is_needed || selected.is_some_and(|selected| !selected.contains(&tp)) {
                 continue;
             }
+
             // Only the controller knows which out-of-sync replica an unclean election would choose.
             let is_eligible = |id: &&BrokerId| {
                 unclean
@@ -131,24 +167,19 @@ fn predict(
                 .filter(|id| !partition.offline.contains(id))
                 .filter(is_eligible)
                 .collect();
-            let object = |result: &str| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "result": result });
+
             if candidates.is_empty() {
                 let code = if unclean {
                     ErrorCode::EligibleLeadersNotAvailable
                 } else {
                     ErrorCode::PreferredLeaderNotAvailable
                 };
-                report.fail(object("would fail"), ClientError::broker(tp.to_string(), code, None));
+                report.fail(
+                    ElectionRow::new(&tp, "would fail"),
+                    ClientError::broker(tp.to_string(), code, None),
+                );
             } else {
-                let result = format!(
-                    "{}{} would lead",
-                    if candidates.len() > 1 { "one of " } else { "" },
-                    list_of(candidates)
-                );
-                report.add(
-                    vec![tp.topic.to_string(), tp.partition.to_string(), result.clone()],
-                    object(&result),
-                );
+                report.add(ElectionRow::predicted(&tp, &candidates));
             }
         }
     }
@@ -159,7 +190,7 @@ fn predict(
 fn select_partitions(
     topics: &[TopicSelection],
     session: &Session,
-    report: &mut OldReport,
+    report: &mut Report<ElectionRow>,
 ) -> Option<Vec<TopicPartition>> {
     if topics.is_empty() {
         return None;
@@ -168,7 +199,7 @@ fn select_partitions(
     for (topic, wanted) in topics {
         match session.partitions(topic, wanted.as_ref()) {
             Ok(found) => tps.extend(found),
-            Err(error) => report.fail(json!({ "topic": topic }), error),
+            Err(error) => report.fail(TopicKey { topic }, error),
         }
     }
     Some(tps.into_iter().collect())

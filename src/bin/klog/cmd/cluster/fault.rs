@@ -1,6 +1,7 @@
 //! `klog cluster fault`: adds, lists and removes request faults.
 
 use klog::cluster::{FaultSpec, add_request_fault, remove_request_faults, request_faults};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{ClusterArgs, runtime};
@@ -8,7 +9,7 @@ use crate::args::non_empty;
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, list_of};
+use crate::output::report::{Report, Row, list_of};
 
 /// The flags that select requests, for faults and traces.
 #[derive(clap::Args)]
@@ -86,6 +87,25 @@ struct RemoveArgs {
     cluster: ClusterArgs,
 }
 
+/// A request fault. `StoredFault::to_json` defines its fields.
+#[derive(Serialize)]
+#[serde(transparent)]
+struct FaultRow(Value);
+
+impl Row for FaultRow {
+    const HEADERS: &'static [&'static str] = &["id", "match", "action", "hits", "times"];
+
+    fn cells(&self) -> Vec<String> {
+        ["id", "match", "effect", "hits", "times"].map(|key| text(&self.0[key])).to_vec()
+    }
+}
+
+/// The result of `remove` and `clear` for `--json`.
+#[derive(Serialize)]
+struct RemovedFaults<'a> {
+    removed: &'a [u64],
+}
+
 pub fn command() -> Subcommand {
     let add = Subcommand::new("add", "Inject a fault into matching client requests", add)
         .details(
@@ -157,6 +177,7 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         ..filter.into()
     };
     spec.parse().map_err(Failure::usage)?;
+
     let home = cluster.home(ctx)?;
     let fault = runtime()?.block_on(add_request_fault(&home, &spec))?.to_json();
     if ctx.out.json {
@@ -172,13 +193,10 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = OldReport::new(ctx.out, "faults", &["id", "match", "action", "hits", "times"]);
-    for fault in request_faults(&args.home(ctx)?)? {
-        let fault = fault.to_json();
-        report.add(
-            ["id", "match", "effect", "hits", "times"].map(|key| text(&fault[key])).to_vec(),
-            fault,
-        );
+    let mut report = Report::new(ctx.out, "faults");
+    let home = args.home(ctx)?;
+    for fault in request_faults(&home)? {
+        report.add(FaultRow(fault.to_json()));
     }
     report.finish()
 }
@@ -187,7 +205,7 @@ fn remove(ids: &[u64], cluster: &ClusterArgs, ctx: &Context) -> anyhow::Result<(
     let home = cluster.home(ctx)?;
     let removed = runtime()?.block_on(remove_request_faults(&home, ids))?;
     if ctx.out.json {
-        ctx.out.print_json(&json!({ "removed": removed }))?;
+        ctx.out.print_json(&json!(RemovedFaults { removed: &removed }))?;
     }
     match removed.as_slice() {
         [] => ctx.out.info("there are no request faults"),

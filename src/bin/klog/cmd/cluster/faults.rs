@@ -1,7 +1,10 @@
 //! `klog cluster isolate`, `partition`, `delay` and `heal`: inject and clear network faults.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use klog::cluster::{Cluster, ClusterError, ClusterState, DELAY_MS_MAX};
 use klog::types::BrokerId;
+use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, parse_node_id, runtime, unique_ids};
@@ -56,6 +59,15 @@ struct HealArgs {
     node: Vec<BrokerId>,
     #[command(flatten)]
     cluster: ClusterArgs,
+}
+
+/// The active network faults, for `--json`.
+#[derive(Serialize)]
+struct NetworkFaults<'a> {
+    name: &'a str,
+    cuts: &'a BTreeSet<(i32, i32)>,
+    hidden: &'a BTreeSet<i32>,
+    delays_ms: &'a BTreeMap<i32, u32>,
 }
 
 pub fn isolate_command() -> Subcommand {
@@ -147,7 +159,8 @@ fn parse_delay(text: &str) -> Result<u32, Failure> {
 fn heal(args: HealArgs, ctx: &Context) -> anyhow::Result<()> {
     let ids = unique_ids(args.node);
     let home = args.cluster.home(ctx)?;
-    show(&runtime()?.block_on(klog::cluster::heal(&home, &ids))?, ctx.out)
+    let state = runtime()?.block_on(klog::cluster::heal(&home, &ids))?;
+    show(&state, ctx.out)
 }
 
 /// Updates the faults, sends them to the nodes and prints all active faults.
@@ -168,9 +181,16 @@ fn change(
 
 fn show(state: &ClusterState, out: Output) -> anyhow::Result<()> {
     if out.json {
-        out.print_json(&json!({ "name": state.name, "cuts": state.cuts, "hidden": state.hidden, "delays_ms": state.delays }))?;
+        let faults = NetworkFaults {
+            name: &state.name,
+            cuts: &state.cuts,
+            hidden: &state.hidden,
+            delays_ms: &state.delays,
+        };
+        out.print_json(&json!(faults))?;
         return Ok(());
     }
+
     let cuts = state
         .cuts
         .iter()

@@ -1,14 +1,16 @@
 //! `klog cluster info`: shows the brokers, quorum and features of any cluster.
 
-use klog::client::Feature;
-use serde_json::{Value, json};
+use klog::client::{BrokerInfo, Feature};
+use serde::Serialize;
+use serde_json::json;
 
-use super::quorum::{controller_timeout, fetch_quorum, print_quorum, quorum_json};
+use super::quorum::{QuorumJson, controller_timeout, fetch_quorum, print_quorum};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::cluster::no_controller;
 use crate::error::{FAILED, SilentExit};
-use crate::output::report::{OldReport, or_dash};
+use crate::output::Output;
+use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -16,6 +18,88 @@ struct InfoArgs {
     /// Also list the API versions that each broker supports
     #[arg(long)]
     apis: bool,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct ClusterJson<'a> {
+    id: &'a str,
+    controller: Option<i32>,
+    brokers: &'a [BrokerRow],
+    quorum: Option<QuorumJson>,
+}
+
+/// A broker and what it supports.
+#[derive(Serialize)]
+struct BrokerRow {
+    id: i32,
+    address: String,
+    rack: Option<String>,
+    controller: bool,
+    features: Vec<FeatureRow>,
+    apis: Vec<ApiRow>,
+    /// Why the API versions are unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<BrokerError>,
+}
+
+impl Row for &BrokerRow {
+    const HEADERS: &'static [&'static str] = &["broker", "address", "rack", "controller"];
+
+    fn cells(&self) -> Vec<String> {
+        let controller = if self.controller { "yes" } else { "-" };
+        vec![
+            self.id.to_string(),
+            self.address.clone(),
+            or_dash(self.rack.as_ref()),
+            controller.to_owned(),
+        ]
+    }
+}
+
+#[derive(Serialize)]
+struct BrokerError {
+    code: &'static str,
+    message: String,
+}
+
+/// The supported and finalized levels of a feature.
+#[derive(Serialize)]
+struct FeatureRow {
+    name: String,
+    min: Option<i16>,
+    max: Option<i16>,
+    finalized: Option<i16>,
+}
+
+impl FeatureRow {
+    const HEADERS: &[&str] = &["broker", "feature", "supported", "in use"];
+
+    fn new(Feature { name, supported, finalized, .. }: Feature) -> FeatureRow {
+        let (min, max) = supported.unzip();
+        FeatureRow { name, min, max, finalized }
+    }
+
+    fn cells(&self, broker: i32) -> Vec<String> {
+        let supported = self.min.zip(self.max).map(|(min, max)| format!("{min}-{max}"));
+        vec![broker.to_string(), self.name.clone(), or_dash(supported), or_dash(self.finalized)]
+    }
+}
+
+/// The supported versions of an API.
+#[derive(Serialize)]
+struct ApiRow {
+    api: &'static str,
+    min: i16,
+    max: i16,
+}
+
+impl ApiRow {
+    const HEADERS: &[&str] = &["broker", "api", "from", "to"];
+
+    fn cells(&self, broker: i32) -> Vec<String> {
+        vec![broker.to_string(), self.api.to_owned(), self.min.to_string(), self.max.to_string()]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -33,105 +117,103 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let cluster = session.block_on(admin.describe_cluster())?;
-    let mut report = OldReport::new(out, "brokers", &["broker", "address", "rack", "controller"]);
+
     let mut brokers = Vec::new();
-    let mut apis = Vec::new();
     for broker in &cluster.brokers {
-        let is_controller = cluster.controller == Some(broker.id);
-        report.add(
-            vec![
-                broker.id.to_string(),
-                broker.address.clone(),
-                or_dash(broker.rack.as_ref()),
-                yes_or_dash(is_controller),
-            ],
-            Value::Null,
-        );
-        // An unresponsive broker does not prevent the rest of the output.
-        let (ranges, features) = (
-            session.block_on(admin.supported_apis(broker.id)),
-            session.block_on(admin.features(broker.id)),
-        );
-        let failed = ranges.as_ref().err().map(ToString::to_string);
-        let ranges = ranges.unwrap_or_default();
-        let features = features.unwrap_or_default();
-        let mut object = json!({
-            "id": broker.id.get(), "address": broker.address, "rack": broker.rack, "controller": is_controller,
-            "features": features.iter().map(feature_json).collect::<Vec<_>>(),
-            "apis": ranges.iter().map(|(api, (min, max))| json!({ "api": api.name(), "min": min, "max": max })).collect::<Vec<_>>(),
-        });
-        if let Some(reason) = &failed {
-            object["error"] = json!({ "code": "unreachable", "message": reason });
-        }
-        brokers.push(object);
-        apis.push((broker.id, ranges, features, failed));
+        brokers.push(describe_broker(&session, broker, cluster.controller == Some(broker.id)));
     }
+
     // Send this request last. While a broker looks for a controller, later requests on the
     // connection wait behind it.
     let quorum = fetch_quorum(&session);
     let has_no_controller = matches!(quorum, Ok(None));
     let quorum = quorum.ok().flatten();
-    let result = || {
-        if has_no_controller || apis.iter().any(|(.., failed)| failed.is_some()) {
-            Err(SilentExit(FAILED).into())
-        } else {
-            Ok(())
-        }
-    };
+    let has_failed = has_no_controller || brokers.iter().any(|broker| broker.error.is_some());
+    let result = if has_failed { Err(SilentExit(FAILED).into()) } else { Ok(()) };
+
     if out.json {
-        let quorum = quorum.as_ref().map_or(Value::Null, quorum_json);
-        out.print_json(&json!({
-            "id": cluster.id, "controller": cluster.controller.map(|id| id.get()), "brokers": brokers, "quorum": quorum,
-        }))?;
-        return result();
+        let described = ClusterJson {
+            id: &cluster.id,
+            controller: cluster.controller.map(|id| id.get()),
+            brokers: &brokers,
+            quorum: quorum.as_ref().map(QuorumJson::new),
+        };
+        out.print_json(&json!(described))?;
+        return result;
     }
+
     out.line(format!("cluster {}", cluster.id.escape_debug()))?;
+    let mut report = Report::new(out, "brokers");
+    for broker in &brokers {
+        report.add(broker);
+    }
     report.finish()?;
     if let Some(quorum) = &quorum {
         out.line("")?;
         print_quorum(quorum, out)?;
     }
-    let features = apis.iter().flat_map(|(id, _, features, _)| {
-        features.iter().map(move |feature| feature_row(id.get(), feature))
-    });
-    let features: Vec<Vec<String>> = features.collect();
-    if !features.is_empty() {
-        out.line("")?;
-        out.table(&["broker", "feature", "supported", "in use"], &features)?;
-    }
+    print_features(&brokers, out)?;
     if args.apis {
-        out.line("")?;
-        let rows = apis.iter().flat_map(|(id, ranges, ..)| {
-            ranges.iter().map(move |(api, (min, max))| {
-                vec![id.to_string(), api.name().to_owned(), min.to_string(), max.to_string()]
-            })
-        });
-        out.table(&["broker", "api", "from", "to"], &rows.collect::<Vec<_>>())?;
+        print_apis(&brokers, out)?;
     }
+
     if has_no_controller {
         let failure = no_controller(controller_timeout(&session));
         out.warn(format!("{failure}: {}", out.hint(&failure).unwrap_or_default()));
     }
-    for (id, _, _, failed) in &apis {
-        if let Some(reason) = failed {
-            out.warn(format!("broker {id}: {reason}"));
+    for broker in &brokers {
+        if let Some(error) = &broker.error {
+            out.warn(format!("broker {}: {}", broker.id, error.message));
         }
     }
-    result()
+    result
 }
 
-fn yes_or_dash(yes: bool) -> String {
-    if yes { "yes".to_owned() } else { "-".to_owned() }
+/// Fetches a broker's API versions and features. An unresponsive broker does not prevent the rest
+/// of the output.
+fn describe_broker(session: &Session, broker: &BrokerInfo, is_controller: bool) -> BrokerRow {
+    let admin = session.client.admin();
+    let ranges = session.block_on(admin.supported_apis(broker.id));
+    let features = session.block_on(admin.features(broker.id));
+
+    let error = ranges
+        .as_ref()
+        .err()
+        .map(|error| BrokerError { code: "unreachable", message: error.to_string() });
+    let apis = ranges
+        .unwrap_or_default()
+        .into_iter()
+        .map(|(api, (min, max))| ApiRow { api: api.name(), min, max })
+        .collect();
+    BrokerRow {
+        id: broker.id.get(),
+        address: broker.address.clone(),
+        rack: broker.rack.clone(),
+        controller: is_controller,
+        features: features.unwrap_or_default().into_iter().map(FeatureRow::new).collect(),
+        apis,
+        error,
+    }
 }
 
-fn feature_json(feature: &Feature) -> Value {
-    json!({
-        "name": feature.name, "min": feature.supported.map(|(min, _)| min), "max": feature.supported.map(|(_, max)| max),
-        "finalized": feature.finalized,
-    })
+fn print_features(brokers: &[BrokerRow], out: Output) -> anyhow::Result<()> {
+    let rows: Vec<Vec<String>> = brokers
+        .iter()
+        .flat_map(|broker| broker.features.iter().map(|feature| feature.cells(broker.id)))
+        .collect();
+    if !rows.is_empty() {
+        out.line("")?;
+        out.table(FeatureRow::HEADERS, &rows)?;
+    }
+    Ok(())
 }
 
-fn feature_row(broker: i32, feature: &Feature) -> Vec<String> {
-    let supported = feature.supported.map(|(min, max)| format!("{min}-{max}"));
-    vec![broker.to_string(), feature.name.clone(), or_dash(supported), or_dash(feature.finalized)]
+fn print_apis(brokers: &[BrokerRow], out: Output) -> anyhow::Result<()> {
+    let rows: Vec<Vec<String>> = brokers
+        .iter()
+        .flat_map(|broker| broker.apis.iter().map(|api| api.cells(broker.id)))
+        .collect();
+    out.line("")?;
+    out.table(ApiRow::HEADERS, &rows)?;
+    Ok(())
 }

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use anyhow::Context as _;
 use klog::cluster::TokenIssuer;
 use klog::os::bind_listener;
+use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, runtime};
@@ -19,6 +20,12 @@ struct IssuerArgs {
     /// Address to listen on [default: 127.0.0.1:0]
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:0")]
     listen: String,
+}
+
+/// The line that `--json` prints when the issuer is ready.
+#[derive(Serialize)]
+struct Ready {
+    url: String,
 }
 
 pub fn command() -> Subcommand {
@@ -44,7 +51,11 @@ fn run(args: IssuerArgs, ctx: &Context) -> anyhow::Result<()> {
             bind_listener(address).with_context(|| format!("cannot listen on {address}"))?;
         let listener = listen::with_ipv6_loopback(listener, out)?;
         let url = format!("http://{}/token", listener.address());
-        if out.json { out.print_json(&json!({ "url": url })) } else { out.line(url) }?;
+        if out.json {
+            out.print_json(&json!(Ready { url }))?;
+        } else {
+            out.line(url)?;
+        }
         io::stdout().flush()?;
         Ok(issuer.serve_from(listener).await?)
     })

@@ -1,11 +1,44 @@
 //! `klog cluster list`.
 
 use klog::cluster::{Cluster, ClusterState, Home, names};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::command::{NoArgs, Subcommand};
 use crate::context::Context;
-use crate::output::report::OldReport;
+use crate::output::report::{Report, Row};
+
+#[derive(Serialize)]
+struct ClusterRow {
+    name: String,
+    state: String,
+    nodes: usize,
+    brokers: String,
+}
+
+impl ClusterRow {
+    fn new(name: String, state: &ClusterState) -> ClusterRow {
+        ClusterRow {
+            name,
+            state: summarize(state),
+            nodes: state.nodes.len(),
+            brokers: state.brokers(),
+        }
+    }
+}
+
+impl Row for ClusterRow {
+    const HEADERS: &'static [&'static str] = &["name", "state", "nodes", "brokers"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.name.clone(), self.state.clone(), self.nodes.to_string(), self.brokers.clone()]
+    }
+}
+
+/// Identifies a cluster whose state cannot be read.
+#[derive(Serialize)]
+struct ClusterKey {
+    name: String,
+}
 
 pub fn command() -> Subcommand {
     Subcommand::new("list", "List local clusters", run)
@@ -13,17 +46,12 @@ pub fn command() -> Subcommand {
 }
 
 fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = OldReport::new(ctx.out, "clusters", &["name", "state", "nodes", "brokers"]);
+    let mut report = Report::new(ctx.out, "clusters");
     for name in names()? {
-        match Home::named(&name).and_then(|home| Cluster::peek(&home)) {
-            Ok(state) => {
-                let summary = summarize(&state);
-                let count = state.nodes.len();
-                let object = json!({ "name": name, "state": summary, "nodes": count, "brokers": state.brokers() });
-                report.add(vec![name, summary, count.to_string(), state.brokers()], object);
-            }
-
-            Err(error) => report.fail(json!({ "name": name }), error),
+        let state = Home::named(&name).and_then(|home| Cluster::peek(&home));
+        match state {
+            Ok(state) => report.add(ClusterRow::new(name, &state)),
+            Err(error) => report.fail(ClusterKey { name }, error),
         }
     }
     report.finish()

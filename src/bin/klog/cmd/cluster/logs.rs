@@ -7,8 +7,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klog::cluster::{Cluster, ClusterState, Home, NodeState, ServiceStatus};
-use serde_json::{Value, json};
+use klog::cluster::{Cluster, ClusterState, Home, NodeState, Service, ServiceStatus};
+use serde::Serialize;
+use serde_json::json;
 
 use super::services::{self, Target, parse_target};
 use super::{ClusterArgs, runtime};
@@ -23,8 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 struct LogFile {
     /// The node id or service name.
     name: String,
-    /// The JSON fields that identify it.
-    fields: Value,
+    source: LogSource,
     /// Whether each line is prefixed with `name`.
     has_prefix: bool,
     json: bool,
@@ -32,6 +32,22 @@ struct LogFile {
     input: Option<BufReader<File>>,
     /// The last line, if it is incomplete.
     partial: Vec<u8>,
+}
+
+/// The process that writes a log. It becomes the JSON field `node` or `service`.
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum LogSource {
+    Node(i32),
+    Service(Service),
+}
+
+/// A line as `--json` prints it.
+#[derive(Serialize)]
+struct LogLine<'a> {
+    #[serde(flatten)]
+    source: LogSource,
+    line: &'a str,
 }
 
 #[derive(clap::Args)]
@@ -71,6 +87,7 @@ fn run(args: LogsArgs, ctx: &Context) -> anyhow::Result<()> {
         .into_iter()
         .filter(|status| show_all || services.contains(&status.service))
         .collect();
+
     let mut logs = Vec::new();
     let named: Result<Vec<&NodeState>, _> = ids.iter().map(|id| state.node(*id)).collect();
     add(&mut logs, if show_all { state.nodes.iter().collect() } else { named? }, services, out);
@@ -79,26 +96,30 @@ fn run(args: LogsArgs, ctx: &Context) -> anyhow::Result<()> {
         let from = tail.map_or(0, |tail| lines.len().saturating_sub(tail));
         log.write(lines.get(from..).unwrap_or_default())?;
     }
-    match args.follow {
-        true => runtime()?.block_on(follow(&home, &state, show_all, logs, out)),
-        // Also print a last line that has no newline.
-        false => logs.iter_mut().try_for_each(LogFile::write_partial),
+
+    if args.follow {
+        return runtime()?.block_on(follow(&home, &state, show_all, logs, out));
     }
+    // Also print a last line that has no newline.
+    for log in &mut logs {
+        log.write_partial()?;
+    }
+    Ok(())
 }
 
 /// Adds the logs that are not in the list yet.
 fn add(logs: &mut Vec<LogFile>, nodes: Vec<&NodeState>, services: Vec<ServiceStatus>, out: Output) {
     let nodes = nodes
         .into_iter()
-        .map(|node| (node.id().to_string(), json!({ "node": node.id().get() }), node.log.clone()));
-    let services = services.into_iter().map(|status| {
-        (status.service.to_string(), json!({ "service": status.service }), status.log)
-    });
-    for (name, fields, path) in nodes.chain(services) {
+        .map(|node| (node.id().to_string(), LogSource::Node(node.id().get()), node.log.clone()));
+    let services = services
+        .into_iter()
+        .map(|status| (status.service.to_string(), LogSource::Service(status.service), status.log));
+    for (name, source, path) in nodes.chain(services) {
         if logs.iter().all(|log| log.name != name) {
             logs.push(LogFile {
                 name,
-                fields,
+                source,
                 has_prefix: false,
                 json: out.json,
                 path,
@@ -108,7 +129,9 @@ fn add(logs: &mut Vec<LogFile>, nodes: Vec<&NodeState>, services: Vec<ServiceSta
         }
     }
     let several = logs.len() > 1;
-    logs.iter_mut().for_each(|log| log.has_prefix = several);
+    for log in logs {
+        log.has_prefix = several;
+    }
 }
 
 async fn follow(
@@ -136,6 +159,7 @@ async fn follow(
                 log.input = None;
             }
         }
+
         // Notice a closed pipe, as after `| grep -m1`, even if there is nothing to write.
         if is_removed || is_peer_closed(&io::stdout()) {
             return Ok(());
@@ -182,9 +206,7 @@ impl LogFile {
         for line in lines {
             if self.json {
                 let text = String::from_utf8_lossy(line.strip_suffix(b"\n").unwrap_or(line));
-                let mut object = self.fields.clone();
-                object["line"] = json!(text);
-                writeln!(stdout, "{object}")?;
+                writeln!(stdout, "{}", json!(LogLine { source: self.source, line: &text }))?;
                 continue;
             }
             if self.has_prefix {

@@ -1,7 +1,6 @@
 //! `klog cluster`: runs local clusters, injects faults and inspects any cluster.
 
 mod add;
-mod compose;
 mod corrupt;
 mod decommission;
 mod definition;
@@ -168,12 +167,15 @@ fn resolve_home(name: Option<&str>, ctx: &Context) -> Result<Home, Failure> {
     // In all other subcommands these flags select the cluster, even if KLOG_CLUSTER is set.
     let other =
         explicit.map_or(by_profile, |(brokers, flag)| (!are_selected(brokers)).then_some(flag));
-    if let Some(flag) = other.filter(|_| name.is_none()) {
+    if name.is_none()
+        && let Some(flag) = other
+    {
         let failure = Failure::usage(format!(
             "this subcommand manages a local cluster, which {flag} cannot select"
         ));
         return Err(failure.hint("select a cluster with --name; see 'klog cluster list'"));
     }
+
     let home = selected?;
     check_exported_brokers(name, ctx, &home, |other| !other.living().is_empty())?;
     Ok(home)
@@ -192,9 +194,11 @@ fn check_exported_brokers(
         || ctx.connection.explicit_brokers().is_some()
         || client_file::brokers(ctx).is_some();
     let is_named = is_explicit || named_by_environment().is_some();
-    let Some(brokers) = std::env::var("KLOG_BROKERS").ok().filter(|_| !is_named) else {
+    if is_named {
         return Ok(());
-    };
+    }
+    let Ok(brokers) = std::env::var("KLOG_BROKERS") else { return Ok(()) };
+
     let is_other = |other: &Home| {
         other.name() != selected.name()
             && are_nodes_of(other, &brokers)
@@ -232,9 +236,8 @@ fn check_exported_brokers(
 fn are_nodes_of(home: &Home, brokers: &str) -> bool {
     let is_node =
         |state: &ClusterState, broker| state.nodes.iter().any(|node| is_address_of(node, broker));
-    home.read().ok().flatten().is_some_and(|state| {
-        items(brokers).next().is_some() && items(brokers).all(|broker| is_node(&state, broker))
-    })
+    let Ok(Some(state)) = home.read() else { return false };
+    items(brokers).next().is_some() && items(brokers).all(|broker| is_node(&state, broker))
 }
 
 /// Returns whether `broker` is the node's address and no other process listens there. Clusters can
@@ -267,7 +270,14 @@ fn merge_names<'a>(
 /// Removes repeated ids and keeps the order.
 fn unique_ids(ids: impl IntoIterator<Item = BrokerId>) -> Vec<BrokerId> {
     let mut seen = std::collections::BTreeSet::new();
-    ids.into_iter().filter(|id| seen.insert(*id)).collect()
+    let mut unique = Vec::new();
+    for id in ids {
+        let is_new = seen.insert(id);
+        if is_new {
+            unique.push(id);
+        }
+    }
+    unique
 }
 
 fn parse_port(text: &str) -> Result<PortChoice, Failure> {

@@ -5,16 +5,16 @@ use klog::cluster::{
     Cluster, ClusterError, ClusterState, Home, Readiness, State, Status, spread_leaders, stranded,
 };
 use klog::types::BrokerId;
-use serde_json::json;
+use serde::Serialize;
 
-use super::services::{self, Target, parse_target};
+use super::services::{self, ProcessRow, Target, parse_target};
 use super::{
     ClusterArgs, current_exe, interruptible, parse_node_id, runtime, unique_ids, with_unset_hint,
 };
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::Output;
-use crate::output::report::{OldReport, count_of};
+use crate::output::report::{Report, count_of};
 
 #[derive(clap::Args)]
 struct TargetArgs {
@@ -41,6 +41,12 @@ struct PauseArgs {
     /// Leave client connections open
     #[arg(long)]
     hang: bool,
+}
+
+/// Identifies a node on which a command failed.
+#[derive(Serialize)]
+struct NodeKey {
+    id: i32,
 }
 
 pub fn kill_command() -> Subcommand {
@@ -105,19 +111,23 @@ fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<
     let out = ctx.out;
     let home = nodes.cluster.home(ctx)?;
     let ids = unique_ids(nodes.node);
-    let mut report = new_report(out);
+    let mut report = Report::new(out, "nodes");
     runtime()?.block_on(interruptible(out, "waiting for failover", async {
         let mut cluster = Cluster::open(&home).await?;
         let mut paused = Vec::new();
         for &id in &ids {
             match cluster.pause(id) {
                 Ok(()) => paused.push(id),
-                Err(error) => add_error(&mut report, id, error),
+                Err(error) => report.fail(NodeKey { id: id.get() }, error),
             }
         }
+
         for id in paused {
-            add_row(&mut report, id, "paused");
-            match if hang { Ok(true) } else { cluster.let_clients_go(id).await } {
+            report.add(ProcessRow::node(id, "paused"));
+            if hang {
+                continue;
+            }
+            match cluster.let_clients_go(id).await {
                 Ok(true) => (),
                 Ok(false) => out.info(format!(
                     "no other node took over from node {id}: its clients stay connected and wait"
@@ -136,9 +146,13 @@ fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<
 /// Points out topics that are offline without `ids`. The default replication factor is 1, which
 /// surprises users who expect a failover.
 fn note_offline_topics(home: &Home, ids: &[BrokerId], out: Output) -> anyhow::Result<()> {
-    let Some(state) = home.read().ok().flatten().filter(|_| !out.quiet) else { return Ok(()) };
+    if out.quiet {
+        return Ok(());
+    }
+    let Ok(Some(state)) = home.read() else { return Ok(()) };
     let topics = runtime()?.block_on(stranded(&state, ids));
     let Some(first) = topics.first() else { return Ok(()) };
+
     let more = if topics.len() == 1 {
         String::new()
     } else {
@@ -163,32 +177,20 @@ fn resume(args: NodeArgs, ctx: &Context) -> anyhow::Result<()> {
     report.finish()
 }
 
-pub fn new_report(out: Output) -> OldReport {
-    OldReport::new(out, "nodes", &["node", "state"])
-}
-
-pub fn add_row(report: &mut OldReport, id: BrokerId, state: &str) {
-    report.add(vec![id.to_string(), state.to_owned()], json!({ "id": id.get(), "state": state }));
-}
-
-fn add_error(report: &mut OldReport, id: BrokerId, error: ClusterError) {
-    report.fail(json!({ "id": id.get() }), error);
-}
-
 fn for_each_node(
     home: &Home,
     ids: Vec<BrokerId>,
     out: Output,
     state: &str,
     action: impl AsyncFn(&mut Cluster, BrokerId) -> Result<(), ClusterError>,
-) -> anyhow::Result<(Cluster, OldReport)> {
-    let mut report = new_report(out);
+) -> anyhow::Result<(Cluster, Report<ProcessRow>)> {
+    let mut report = Report::new(out, "nodes");
     runtime()?.block_on(async {
         let mut cluster = Cluster::open(home).await?;
         for id in ids {
             match action(&mut cluster, id).await {
-                Ok(()) => add_row(&mut report, id, state),
-                Err(error) => add_error(&mut report, id, error),
+                Ok(()) => report.add(ProcessRow::node(id, state)),
+                Err(error) => report.fail(NodeKey { id: id.get() }, error),
             }
         }
         Ok((cluster, report))
@@ -199,13 +201,13 @@ fn for_each_node(
 pub fn existing_nodes(
     cluster: &Cluster,
     ids: &[BrokerId],
-    report: &mut OldReport,
+    report: &mut Report<ProcessRow>,
 ) -> Vec<BrokerId> {
     let (known, unknown): (Vec<BrokerId>, Vec<BrokerId>) =
         ids.iter().partition(|id| cluster.state().node(**id).is_ok());
     for id in unknown {
         if let Err(error) = cluster.state().node(id) {
-            add_error(report, id, error);
+            report.fail(NodeKey { id: id.get() }, error);
         }
     }
     known
@@ -215,7 +217,7 @@ fn stop(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let home = args.cluster.home(ctx)?;
     let (ids, services) = services::split(&args.node, &home)?;
-    let mut report = new_report(out);
+    let mut report = Report::new(out, "nodes");
     runtime()?.block_on(interruptible(out, "stopping", async {
         let mut cluster = Cluster::open(&home).await?;
         let ids = existing_nodes(&cluster, &ids, &mut report);
@@ -230,19 +232,22 @@ fn stop(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
 async fn stop_all(
     cluster: &mut Cluster,
     ids: &[BrokerId],
-    report: &mut OldReport,
+    report: &mut Report<ProcessRow>,
     out: Output,
 ) -> Result<(), ClusterError> {
     let is_alive = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.state().lives());
     let idle: Vec<BrokerId> = ids.iter().copied().filter(|id| !is_alive(id)).collect();
-    for stopped in cluster.stop(ids).await? {
+    let stopped_nodes = cluster.stop(ids).await?;
+    for stopped in stopped_nodes {
         if stopped.killed {
             out.warn(format!("node {} did not stop and was killed", stopped.id));
         }
-        add_row(report, stopped.id, if stopped.killed { "killed" } else { "stopped" });
+        report.add(ProcessRow::node(stopped.id, if stopped.killed { "killed" } else { "stopped" }));
     }
     // Stopping a stopped node succeeds.
-    idle.iter().for_each(|id| add_row(report, *id, "stopped"));
+    for id in idle {
+        report.add(ProcessRow::node(id, "stopped"));
+    }
     Ok(())
 }
 
@@ -251,7 +256,7 @@ fn start(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.cluster.home(ctx)?;
     let program = current_exe()?;
     let (ids, services) = services::split(&args.node, &home)?;
-    let mut report = new_report(out);
+    let mut report = Report::new(out, "nodes");
     let started = runtime()?.block_on(interruptible(out, "starting", async {
         let mut cluster = Cluster::open(&home).await?;
         cluster.settle().await?;
@@ -260,16 +265,20 @@ fn start(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
             .into_iter()
             .partition(|id| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some()));
         for id in running {
-            add_row(&mut report, id, &cluster.state().node(id)?.state().to_string());
+            report.add(ProcessRow::node(id, &cluster.state().node(id)?.state().to_string()));
         }
+
         if !idle.is_empty() {
             let readiness = cluster.start(&idle, &program).await?;
             warn_if_not_ready(readiness, out);
             if readiness == Readiness::TakesRecords {
                 check_leaders(cluster.state(), &idle, out).await;
             }
-            idle.iter().for_each(|id| add_row(&mut report, *id, "running"));
+            for id in idle {
+                report.add(ProcessRow::node(id, "running"));
+            }
         }
+
         cluster.start_services(&services, &program).await?;
         services::report(&mut report, &home, &services);
         Ok(())

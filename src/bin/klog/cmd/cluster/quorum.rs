@@ -6,7 +6,8 @@ use klog::client::{Admin, ClientError, QuorumInfo, QuorumMember};
 use klog::cluster::{ClusterError, Home};
 use klog::toolkit::format::time::now_ms;
 use klog::types::BrokerId;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
 use super::parse_node_id;
 use crate::command::{NoArgs, Resource, Scope, Subcommand};
@@ -24,6 +25,77 @@ struct VoterArgs {
     /// Node ID
     #[arg(value_name = "ID", value_parser = parse_node_id)]
     node: BrokerId,
+}
+
+/// The result of `add` and `remove` for `--json`.
+#[derive(Serialize)]
+struct VoterChange<'a> {
+    id: i32,
+    voters: &'a [i32],
+}
+
+/// The quorum, as `--json` prints it.
+#[derive(Serialize)]
+pub struct QuorumJson {
+    leader: Option<i32>,
+    term: i32,
+    committed: i64,
+    voters: Vec<MemberRow>,
+    observers: Vec<MemberRow>,
+}
+
+impl QuorumJson {
+    pub fn new(quorum: &QuorumInfo) -> QuorumJson {
+        let rows = |members: &[QuorumMember]| {
+            members.iter().map(|member| MemberRow::new(quorum, member)).collect()
+        };
+        QuorumJson {
+            leader: quorum.leader.map(BrokerId::get),
+            term: quorum.term,
+            committed: quorum.committed,
+            voters: rows(&quorum.voters),
+            observers: rows(&quorum.observers),
+        }
+    }
+}
+
+/// A voter or an observer.
+#[derive(Serialize)]
+struct MemberRow {
+    id: i32,
+    log_end: Option<i64>,
+    lag: Option<i64>,
+    last_fetch_ms: Option<i64>,
+    last_caught_up_ms: Option<i64>,
+    directory_id: Option<String>,
+}
+
+impl MemberRow {
+    const HEADERS: &[&str] = &["node", "role", "log end", "lag", "last fetch", "last caught up"];
+
+    fn new(quorum: &QuorumInfo, member: &QuorumMember) -> MemberRow {
+        MemberRow {
+            id: member.id.get(),
+            log_end: member.log_end,
+            lag: lag(quorum, member),
+            last_fetch_ms: member.last_fetch_ms,
+            last_caught_up_ms: member.last_caught_up_ms,
+            directory_id: member.directory_id.map(|id| id.to_string()),
+        }
+    }
+
+    /// The table shows the times relative to `now_ms`.
+    fn cells(&self, role: &str, now_ms: i64) -> Vec<String> {
+        let ago = |ms: Option<i64>| or_dash(ms.map(|ms| format!("{} ms", (now_ms - ms).max(0))));
+        vec![
+            self.id.to_string(),
+            role.to_owned(),
+            or_dash(self.log_end),
+            or_dash(self.lag),
+            ago(self.last_fetch_ms),
+            ago(self.last_caught_up_ms),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -80,18 +152,16 @@ fn change_voters(
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
     session.block_on(change(&admin, id))?;
-    let voters: Vec<i32> = session
-        .block_on(admin.describe_quorum())?
-        .voters
-        .iter()
-        .map(|voter| voter.id.get())
-        .collect();
+
+    let quorum = session.block_on(admin.describe_quorum())?;
+    let voters: Vec<i32> = quorum.voters.iter().map(|voter| voter.id.get()).collect();
     let local = session.local_cluster();
     if let Some(home) = &local {
         session.block_on(save_voters(home, &voters))?;
     }
+
     if out.json {
-        out.print_json(&json!({ "id": id.get(), "voters": voters }))?;
+        out.print_json(&json!(VoterChange { id: id.get(), voters: &voters }))?;
     }
     let reminder = if local.is_some() {
         ""
@@ -124,9 +194,10 @@ fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let quorum =
         fetch_quorum(&session)?.ok_or_else(|| no_controller(controller_timeout(&session)))?;
-    match out.json {
-        true => out.print_json(&quorum_json(&quorum))?,
-        false => print_quorum(&quorum, out)?,
+    if out.json {
+        out.print_json(&json!(QuorumJson::new(&quorum)))?;
+    } else {
+        print_quorum(&quorum, out)?;
     }
     Ok(())
 }
@@ -146,20 +217,6 @@ pub fn controller_timeout(session: &Session) -> Duration {
     CONTROLLER_TIMEOUT.min(session.client.config().api_timeout)
 }
 
-pub fn quorum_json(quorum: &QuorumInfo) -> Value {
-    let member = |member: &QuorumMember| {
-        json!({
-            "id": member.id.get(), "log_end": member.log_end, "lag": lag(quorum, member), "last_fetch_ms": member.last_fetch_ms,
-            "last_caught_up_ms": member.last_caught_up_ms, "directory_id": member.directory_id.map(|id| id.to_string()),
-        })
-    };
-    json!({
-        "leader": quorum.leader.map(|id| id.get()), "term": quorum.term, "committed": quorum.committed,
-        "voters": quorum.voters.iter().map(member).collect::<Vec<_>>(),
-        "observers": quorum.observers.iter().map(member).collect::<Vec<_>>(),
-    })
-}
-
 /// Returns how many entries a member is behind the leader.
 fn lag(quorum: &QuorumInfo, member: &QuorumMember) -> Option<i64> {
     let leader = quorum.voters.iter().find(|voter| Some(voter.id) == quorum.leader)?;
@@ -168,23 +225,13 @@ fn lag(quorum: &QuorumInfo, member: &QuorumMember) -> Option<i64> {
 
 pub fn print_quorum(quorum: &QuorumInfo, out: Output) -> anyhow::Result<()> {
     let now = now_ms();
-    let ago = |ms: Option<i64>| or_dash(ms.map(|ms| format!("{} ms", (now - ms).max(0))));
-    let row = |member: &QuorumMember, role: &str| {
-        vec![
-            member.id.to_string(),
-            role.to_owned(),
-            or_dash(member.log_end),
-            or_dash(lag(quorum, member)),
-            ago(member.last_fetch_ms),
-            ago(member.last_caught_up_ms),
-        ]
-    };
+    let row = |member: &QuorumMember, role: &str| MemberRow::new(quorum, member).cells(role, now);
     let role =
         |voter: &QuorumMember| if Some(voter.id) == quorum.leader { "leader" } else { "voter" };
     let voters = quorum.voters.iter().map(|voter| row(voter, role(voter)));
     let rows: Vec<_> =
         voters.chain(quorum.observers.iter().map(|observer| row(observer, "observer"))).collect();
-    out.table(&["node", "role", "log end", "lag", "last fetch", "last caught up"], &rows)?;
+    out.table(MemberRow::HEADERS, &rows)?;
     out.info(format!(
         "leader {}, term {}, high watermark {}",
         or_dash(quorum.leader),

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use klog::cluster::{Cluster, StagedData};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
 use super::{NamedClusterArgs, current_exe, interruptible_by, runtime, secrets};
 use crate::args::ConfirmArgs;
@@ -18,6 +19,22 @@ struct ResetArgs {
     cluster: NamedClusterArgs,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+/// The result of a reset or a restore for `--json`.
+#[derive(Serialize)]
+struct RestartedCluster<'a> {
+    name: &'a str,
+    brokers: String,
+    /// The snapshot that was restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshot: Option<&'a str>,
+}
+
+/// The result of `--dry-run` for `--json`.
+#[derive(Serialize)]
+struct PlannedAction<'a> {
+    would: &'a str,
 }
 
 pub fn command() -> Subcommand {
@@ -42,10 +59,14 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
     if file.is_some() {
         secrets::resolve(&mut environment, out)?;
     }
+
     let loading = file.map(|file| format!(" and load {}", file.display())).unwrap_or_default();
-    if !confirm(out, &format!("delete all data of cluster '{name}'{loading}"), args.confirm)? {
+    let action = format!("delete all data of cluster '{name}'{loading}");
+    let is_confirmed = confirm(out, &action, args.confirm)?;
+    if !is_confirmed {
         return Ok(());
     }
+
     let program = current_exe()?;
     runtime()?.block_on(async {
         let mut signals = signals::listen()?;
@@ -56,7 +77,7 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
                 Ok((cluster, staged))
             })
             .await?;
-        restart_on(cluster, staged, &program, json!({}), out).await
+        restart_on(cluster, staged, &program, None, out).await
     })?;
     out.info(format!("cluster '{name}' was reset"));
     Ok(())
@@ -67,7 +88,7 @@ pub fn confirm(out: Output, action: &str, args: ConfirmArgs) -> anyhow::Result<b
     if !args.dry_run {
         out.confirm(&format!("This will {action}. Continue?"), args.yes)?;
     } else if out.json {
-        out.print_json(&json!({ "would": action }))?;
+        out.print_json(&json!(PlannedAction { would: action }))?;
     } else {
         out.info(format!("this would {action}"));
     }
@@ -80,18 +101,18 @@ pub async fn restart_on(
     mut cluster: Cluster,
     staged: StagedData,
     program: &Path,
-    mut result: Value,
+    snapshot: Option<&str>,
     out: Output,
 ) -> anyhow::Result<()> {
     let before = cluster.state().brokers();
     out.with_spinner("restarting the nodes", cluster.replace_data(staged, program)).await?;
-    let (name, brokers) = (&cluster.state().name, cluster.state().brokers());
+    let brokers = cluster.state().brokers();
     if brokers != before {
         out.warn(format!("a port was no longer free, so the brokers are now {brokers}"));
     }
     if out.json {
-        (result["name"], result["brokers"]) = (json!(name), json!(brokers));
-        out.print_json(&result)?;
+        let name = &cluster.state().name;
+        out.print_json(&json!(RestartedCluster { name, brokers, snapshot }))?;
     }
     Ok(())
 }

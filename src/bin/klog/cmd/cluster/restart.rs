@@ -5,14 +5,14 @@ use std::time::Duration;
 use klog::cluster::{Cluster, ClusterError, ClusterState, Readiness, ShutdownSignals, State};
 use klog::types::BrokerId;
 
-use super::nodes::{add_row, check_leaders, existing_nodes, new_report, warn_if_not_ready};
-use super::services::{self, Target, parse_target};
+use super::nodes::{check_leaders, existing_nodes, warn_if_not_ready};
+use super::services::{self, ProcessRow, Target, parse_target};
 use super::{ClusterArgs, current_exe, interruptible_by, runtime, with_unset_hint};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
-use crate::output::report::format_nodes;
+use crate::output::report::{Report, format_nodes};
 use crate::process::signals;
 
 /// How long a rolling restart waits for all replicas to rejoin the ISR.
@@ -53,7 +53,8 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
     let program = current_exe()?;
     let rolling = args.rolling;
     let (mut ids, mut services) = services::split(&args.node, &home)?;
-    let mut report = new_report(out);
+    let mut report = Report::new(out, "nodes");
+
     runtime()?.block_on(async {
         let mut ends = signals::listen()?;
         let opening = async {
@@ -63,10 +64,13 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
         };
         let mut cluster =
             interruptible_by(&mut ends, out, "waiting for another command", opening).await?;
+
         if ids.is_empty() && services.is_empty() {
-            (ids, services) = (cluster.state().ids(), services::all(&home));
+            ids = cluster.state().ids();
+            services = services::all(&home);
         }
         let ids = existing_nodes(&cluster, &ids, &mut report);
+
         let mut all_ready = true;
         let batches =
             if rolling { rolling_batches(cluster.state(), &ids)? } else { vec![ids.clone()] };
@@ -75,31 +79,34 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
             let is_alive =
                 |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
             let were_alive: Vec<BrokerId> = ids.iter().copied().filter(is_alive).collect();
-            let (stopped, readiness) =
-                match interruptible_by(&mut ends, out, &label, cluster.restart(&ids, &program))
-                    .await
-                {
-                    Ok(restarted) => restarted,
-                    Err(error) => {
-                        // Try to bring the stopped nodes back. The original error is reported, so a
-                        // second failure is ignored.
-                        let back = cluster.bring_back(&were_alive, &program);
-                        interruptible_by(&mut ends, out, "starting the stopped nodes again", back)
-                            .await
-                            .unwrap_or_default();
-                        return Err(with_unset_hint(error, &home, "up -d"));
-                    }
-                };
+            let restarting = cluster.restart(&ids, &program);
+            let restarted = interruptible_by(&mut ends, out, &label, restarting).await;
+            let (stopped, readiness) = match restarted {
+                Ok(restarted) => restarted,
+                Err(error) => {
+                    // Try to bring the stopped nodes back. The original error is reported, so a
+                    // second failure is ignored.
+                    let back = cluster.bring_back(&were_alive, &program);
+                    interruptible_by(&mut ends, out, "starting the stopped nodes again", back)
+                        .await
+                        .unwrap_or_default();
+                    return Err(with_unset_hint(error, &home, "up -d"));
+                }
+            };
+
             for stopped in stopped.iter().filter(|stopped| stopped.killed) {
                 out.warn(format!("node {} did not stop and was killed", stopped.id));
             }
             warn_if_not_ready(readiness, out);
             all_ready &= readiness == Readiness::TakesRecords;
-            ids.iter().for_each(|id| add_row(&mut report, *id, "running"));
+            for id in ids {
+                report.add(ProcessRow::node(id, "running"));
+            }
             if rolling {
                 wait_until_replicated(&mut cluster, &mut ends, out).await?;
             }
         }
+
         if all_ready {
             let checking = async {
                 check_leaders(cluster.state(), &ids, out).await;
@@ -107,6 +114,7 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
             };
             interruptible_by(&mut ends, out, "checking partition leaders", checking).await?;
         }
+
         let restarting = async {
             cluster.stop_services(&services).await;
             cluster.start_services(&services, &program).await
@@ -129,9 +137,12 @@ fn rolling_batches(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<Bro
     // Waiting for an isolated node would hold the lock and keep the other nodes from restarting.
     let is_needed =
         |id: &BrokerId| ids.contains(id) || state.node(*id).is_ok_and(|node| node.voter);
-    if let Some(id) = state.apart().into_iter().find(is_needed).filter(|_| ids.len() > 1) {
+    if ids.len() > 1
+        && let Some(id) = state.apart().into_iter().find(is_needed)
+    {
         return Err(Failure::from(ClusterError::CutOff { id }));
     }
+
     let is_running =
         |id: &BrokerId| state.node(*id).is_ok_and(|node| node.state() == State::Running);
     let (running, idle): (Vec<BrokerId>, Vec<BrokerId>) = ids.iter().copied().partition(is_running);
@@ -146,12 +157,12 @@ async fn wait_until_replicated(
     out: Output,
 ) -> anyhow::Result<()> {
     let replicated = async { Ok(cluster.until_replicated(REPLICATION_TIMEOUT).await) };
-    let Err(last) =
-        interruptible_by(ends, out, "waiting for all replicas to rejoin the ISR", replicated)
-            .await?
-    else {
+    let label = "waiting for all replicas to rejoin the ISR";
+    let outcome = interruptible_by(ends, out, label, replicated).await?;
+    let Err(last) = outcome else {
         return Ok(());
     };
+
     let problem = last.map_or_else(
         || "no node is responding".to_owned(),
         |counts| format!("{} partitions are still under-replicated", counts.short_count),

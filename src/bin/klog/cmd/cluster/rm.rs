@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use klog::cluster::{Cluster, ClusterState, cluster_id, has_quorum};
+use serde::Serialize;
 use serde_json::json;
 
 use super::{NamedClusterArgs, runtime};
@@ -23,6 +24,16 @@ struct RmArgs {
     dry_run: bool,
 }
 
+/// The result for `--json`.
+#[derive(Serialize)]
+struct Removal<'a> {
+    name: &'a str,
+    /// The directories that a dry run would delete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<&'a [String]>,
+    removed: bool,
+}
+
 pub fn command() -> Subcommand {
     Subcommand::new("rm", "Delete a local cluster and all its data", run)
         .details("Fails if any node is running. Run 'klog cluster down' first.")
@@ -40,13 +51,14 @@ fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = state.name.clone();
     // Fail before prompting if the cluster is running.
     state.is_down()?;
+
     let data_dirs = |state: &ClusterState| {
         state.nodes.iter().map(|node| node.data.display().to_string()).collect::<Vec<_>>()
     };
     let data = data_dirs(&state);
     if args.dry_run {
         if out.json {
-            out.print_json(&json!({ "name": name, "data": data, "removed": false }))?;
+            out.print_json(&json!(Removal { name: &name, data: Some(&data), removed: false }))?;
         }
         out.info(format!(
             "cluster '{name}' would be removed with all records in {}",
@@ -54,6 +66,7 @@ fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
         ));
         return Ok(());
     }
+
     let ids = || data.iter().map(|data| cluster_id(Path::new(data))).collect::<Vec<_>>();
     let confirmed_ids = ids();
     out.confirm(
@@ -66,15 +79,17 @@ fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
             format!("cluster '{name}' changed while waiting for confirmation; nothing was removed");
         return Err(Failure::failed("changed", message).hint("run 'klog cluster rm' again").into());
     }
+
     cluster.remove()?;
     if out.json {
-        out.print_json(&json!({ "name": name, "removed": true }))?;
+        out.print_json(&json!(Removal { name: &name, data: None, removed: true }))?;
     }
     out.info(format!("removed cluster '{name}' and its data"));
     for data in data.iter().map(Path::new) {
-        match has_quorum(data) {
-            true => out.info(format!("kept {}: another cluster also uses it", data.display())),
-            false => note_if_kept(data, out),
+        if has_quorum(data) {
+            out.info(format!("kept {}: another cluster also uses it", data.display()));
+        } else {
+            note_if_kept(data, out);
         }
     }
     note_if_kept(home.folder(), out);

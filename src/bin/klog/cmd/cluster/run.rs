@@ -83,18 +83,21 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
             .hint("use 'klog cluster run -- COMMAND…'")
             .into());
     }
+
     let (description, environment) = args.definition.load(out)?;
     let default_count = if args.hold { 1 } else { NODES_DEFAULT };
     let mut nodes =
         args.nodes.map(numbered).or(description.nodes).unwrap_or_else(|| numbered(default_count));
     // Concurrent runs may share the file.
-    nodes.iter_mut().for_each(|node| node.port = None);
+    for node in &mut nodes {
+        node.port = None;
+    }
     let mut topics = description.topics;
     for topic in args.topic {
         match topics.iter_mut().find(|known| known.name == topic.name) {
             Some(known) => {
-                (known.partitions, known.replicas) =
-                    (topic.partitions.or(known.partitions), topic.replicas.or(known.replicas))
+                known.partitions = topic.partitions.or(known.partitions);
+                known.replicas = topic.replicas.or(known.replicas);
             }
             None => topics.push(topic),
         }
@@ -109,6 +112,7 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     let plan = Plan { nodes: Some(nodes), topics, ..plan };
     warn_ignored_configs(&plan, out);
     let ended = runtime()?.block_on(run_command(&plan, &environment, argv, out))?;
+
     let dead_services: Vec<_> =
         plan.home.services().into_iter().filter(|status| status.state == State::Died).collect();
     for status in &dead_services {
@@ -122,6 +126,7 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
         );
     }
     drop(temporary);
+
     if ended.code != ShutdownSignal::Interrupt.code() {
         // The command handled any Ctrl-C itself.
         signals::take_ctrl_c();
@@ -149,6 +154,7 @@ async fn run_command(
     drop(up);
     services::warn_if_open(&state, out);
     out.debug(format!("{} in {}", state.brokers(), plan.home.folder().display()));
+
     let died = |died: &Died| {
         out.warn(format!(
             "node {} died while the command was running{}{}",

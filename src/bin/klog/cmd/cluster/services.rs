@@ -1,19 +1,91 @@
 //! Selects and displays the services of a local cluster, such as its schema registry.
 
+use std::path::PathBuf;
+
 use klog::cluster::{ClusterState, Home, Service, ServiceStatus};
 use klog::types::BrokerId;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::{parse_node_id, unique_ids};
 use crate::error::Failure;
 use crate::output::Output;
-use crate::output::report::OldReport;
+use crate::output::report::{Report, Row};
 
 /// A node or service on the command line.
 #[derive(Clone, Copy)]
 pub enum Target {
     Node(BrokerId),
     Service(Service),
+}
+
+/// The state of a node or service after a command.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum ProcessRow {
+    Node { id: i32, state: String },
+    Service(ServiceRow),
+}
+
+impl ProcessRow {
+    pub fn node(id: BrokerId, state: &str) -> ProcessRow {
+        ProcessRow::Node { id: id.get(), state: state.to_owned() }
+    }
+}
+
+impl Row for ProcessRow {
+    const HEADERS: &'static [&'static str] = &["node", "state"];
+
+    fn cells(&self) -> Vec<String> {
+        match self {
+            ProcessRow::Node { id, state } => vec![id.to_string(), state.clone()],
+            ProcessRow::Service(row) => vec![row.service.to_string(), row.state.clone()],
+        }
+    }
+}
+
+/// The process of a service.
+#[derive(Serialize)]
+pub struct ServiceRow {
+    service: Service,
+    state: String,
+    pid: Option<i32>,
+    url: Option<String>,
+    log: PathBuf,
+}
+
+impl ServiceRow {
+    fn new(ServiceStatus { service, state, pid, url, log, .. }: ServiceStatus) -> ServiceRow {
+        ServiceRow { service, state: state.to_string(), pid, url, log }
+    }
+}
+
+/// The JSON fields that only a cluster with options has.
+#[derive(Serialize)]
+pub struct ConnectionDetails {
+    security_protocol: &'static str,
+    sasl_mechanism: Option<String>,
+    exposed_brokers: Option<String>,
+    client_properties: ClientFiles,
+    services: Vec<ServiceRow>,
+}
+
+#[derive(Serialize)]
+struct ClientFiles {
+    java: PathBuf,
+    librdkafka: PathBuf,
+}
+
+impl ConnectionDetails {
+    pub fn of(home: &Home, state: &ClusterState) -> Option<ConnectionDetails> {
+        let [java, librdkafka] = state.client_files()?;
+        Some(ConnectionDetails {
+            security_protocol: state.options().protocol(),
+            sasl_mechanism: state.options().sasl.clone(),
+            exposed_brokers: state.exposed_brokers(),
+            client_properties: ClientFiles { java, librdkafka },
+            services: home.services().into_iter().map(ServiceRow::new).collect(),
+        })
+    }
 }
 
 pub fn parse_target(text: &str) -> Result<Target, Failure> {
@@ -33,6 +105,7 @@ pub fn split(targets: &[Target], home: &Home) -> Result<(Vec<BrokerId>, Vec<Serv
             Target::Service(service) => services.push(service),
         }
     }
+
     if let Some(missing) = services.iter().find(|service| !all(home).contains(service)) {
         let flag = if *missing == Service::Issuer {
             "--sasl OAUTHBEARER".to_owned()
@@ -54,26 +127,10 @@ pub fn all(home: &Home) -> Vec<Service> {
 }
 
 /// Adds the current state of `services` to a report about nodes.
-pub fn report(report: &mut OldReport, home: &Home, services: &[Service]) {
-    for status in home.services().iter().filter(|status| services.contains(&status.service)) {
-        report.add(vec![status.service.to_string(), status.state.to_string()], object(status));
+pub fn report(report: &mut Report<ProcessRow>, home: &Home, services: &[Service]) {
+    for status in home.services().into_iter().filter(|status| services.contains(&status.service)) {
+        report.add(ProcessRow::Service(ServiceRow::new(status)));
     }
-}
-
-fn object(status: &ServiceStatus) -> Value {
-    json!({ "service": status.service, "state": status.state.to_string(), "pid": status.pid, "url": status.url, "log": status.log })
-}
-
-/// Adds the connection details to the JSON of a cluster that has options.
-pub fn with_details(mut cluster: Value, home: &Home, state: &ClusterState) -> Value {
-    if let Some([java, librdkafka]) = state.client_files() {
-        cluster["security_protocol"] = json!(state.options().protocol());
-        cluster["sasl_mechanism"] = json!(state.options().sasl);
-        cluster["exposed_brokers"] = json!(state.exposed_brokers());
-        cluster["client_properties"] = json!({ "java": java, "librdkafka": librdkafka });
-        cluster["services"] = home.services().iter().map(object).collect();
-    }
-    cluster
 }
 
 /// Prints every address that the cluster listens on.
@@ -95,9 +152,8 @@ pub fn note_addresses(home: &Home, state: &ClusterState, out: Output) {
 /// Prints how clients connect to a cluster that is secured or exposed.
 pub fn note_access(state: &ClusterState, out: Output) {
     let options = state.options();
-    if let Some([java, librdkafka]) =
-        state.client_files().filter(|_| options.tls || options.sasl.is_some())
-    {
+    let is_secured = options.tls || options.sasl.is_some();
+    if is_secured && let Some([java, librdkafka]) = state.client_files() {
         out.info(format!("{} properties for Java: {}", options.protocol(), java.display()));
         out.info(format!(
             "{} properties for librdkafka: {}",
@@ -126,6 +182,7 @@ pub fn warn_if_open(state: &ClusterState, out: Output) {
              them with --registry-authorize",
         );
     }
+
     let Some(ip) = options.exposed_ip().filter(|ip| !ip.is_loopback()) else { return };
     if options.sasl.is_none() {
         let address = if ip.is_unspecified() { "this machine".to_owned() } else { ip.to_string() };

@@ -2,7 +2,8 @@
 
 use klog::cluster::{Cluster, Home, Snapshot, check_snapshot_name};
 use klog::toolkit::format::time::format_time;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
 use super::reset::{confirm, restart_on};
 use super::{ClusterArgs, current_exe, interruptible_by, runtime};
@@ -10,7 +11,7 @@ use crate::args::ConfirmArgs;
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{OldReport, format_size, list_of};
+use crate::output::report::{Report, Row, format_size, list_of};
 use crate::process::signals;
 
 #[derive(clap::Args)]
@@ -22,6 +23,46 @@ struct SnapshotArgs {
     cluster: ClusterArgs,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(Serialize)]
+struct SnapshotRow {
+    snapshot: String,
+    /// In milliseconds since the Unix epoch.
+    created: i64,
+    bytes: u64,
+    nodes: Vec<i32>,
+}
+
+impl SnapshotRow {
+    fn new(snapshot: &Snapshot) -> SnapshotRow {
+        SnapshotRow {
+            snapshot: snapshot.name.clone(),
+            created: snapshot.created.0,
+            bytes: snapshot.bytes(),
+            nodes: snapshot.nodes.iter().map(|id| id.get()).collect(),
+        }
+    }
+}
+
+impl Row for SnapshotRow {
+    const HEADERS: &'static [&'static str] = &["snapshot", "created", "size", "nodes"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.snapshot.clone(),
+            format_time(self.created),
+            format_size(self.bytes),
+            list_of(&self.nodes),
+        ]
+    }
+}
+
+/// The result of `delete` for `--json`.
+#[derive(Serialize)]
+struct DeletedSnapshot<'a> {
+    snapshot: &'a str,
+    deleted: bool,
 }
 
 pub fn command() -> Subcommand {
@@ -68,9 +109,12 @@ fn save(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
         if exists { "replace" } else { "save" },
         home.name()
     );
-    if !confirm(out, &action, ConfirmArgs { yes: args.confirm.yes || !exists, ..args.confirm })? {
+    let flags = ConfirmArgs { yes: args.confirm.yes || !exists, ..args.confirm };
+    let is_confirmed = confirm(out, &action, flags)?;
+    if !is_confirmed {
         return Ok(());
     }
+
     let snapshot = runtime()?.block_on(async {
         // With a handler, Ctrl-C cannot end the process while the nodes are paused.
         let mut signals = signals::listen()?;
@@ -80,7 +124,7 @@ fn save(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
         .await
     })?;
     if out.json {
-        out.print_json(&to_json(&snapshot))?;
+        out.print_json(&json!(SnapshotRow::new(&snapshot)))?;
     }
     out.info(format!("saved snapshot '{name}' ({})", format_size(snapshot.bytes())));
     Ok(())
@@ -91,13 +135,12 @@ fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.cluster.home(ctx)?;
     let name = &args.snapshot;
     find(&home, name)?;
-    if !confirm(
-        out,
-        &format!("replace all data of cluster '{}' with snapshot '{name}'", home.name()),
-        args.confirm,
-    )? {
+    let action = format!("replace all data of cluster '{}' with snapshot '{name}'", home.name());
+    let is_confirmed = confirm(out, &action, args.confirm)?;
+    if !is_confirmed {
         return Ok(());
     }
+
     let program = current_exe()?;
     runtime()?.block_on(async {
         let mut signals = signals::listen()?;
@@ -109,23 +152,16 @@ fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
         )
         .await?;
         let staged = cluster.stage_snapshot(&find(&home, name)?)?;
-        restart_on(cluster, staged, &program, json!({ "snapshot": name }), out).await
+        restart_on(cluster, staged, &program, Some(name), out).await
     })?;
     out.info(format!("cluster '{}' was restored from snapshot '{name}'", home.name()));
     Ok(())
 }
 
 fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report =
-        OldReport::new(ctx.out, "snapshots", &["snapshot", "created", "size", "nodes"]);
+    let mut report = Report::new(ctx.out, "snapshots");
     for snapshot in args.home(ctx)?.snapshots() {
-        let row = vec![
-            snapshot.name.clone(),
-            format_time(snapshot.created.0),
-            format_size(snapshot.bytes()),
-            list_of(&snapshot.nodes),
-        ];
-        report.add(row, to_json(&snapshot));
+        report.add(SnapshotRow::new(&snapshot));
     }
     report.finish()
 }
@@ -135,16 +171,19 @@ fn delete(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.cluster.home(ctx)?;
     let name = &args.snapshot;
     find(&home, name)?;
-    if !confirm(
-        out,
-        &format!("delete snapshot '{name}' of cluster '{}'", home.name()),
-        args.confirm,
-    )? {
+    let action = format!("delete snapshot '{name}' of cluster '{}'", home.name());
+    let is_confirmed = confirm(out, &action, args.confirm)?;
+    if !is_confirmed {
         return Ok(());
     }
-    runtime()?.block_on(Cluster::open(&home))?.delete_snapshot(&find(&home, name)?)?;
+
+    let runtime = runtime()?;
+    let cluster = runtime.block_on(Cluster::open(&home))?;
+    let snapshot = find(&home, name)?;
+    cluster.delete_snapshot(&snapshot)?;
+    drop(cluster);
     if out.json {
-        out.print_json(&json!({ "snapshot": name, "deleted": true }))?;
+        out.print_json(&json!(DeletedSnapshot { snapshot: name, deleted: true }))?;
     }
     out.info(format!("deleted snapshot '{name}'"));
     Ok(())
@@ -156,9 +195,4 @@ fn find(home: &Home, name: &str) -> Result<Snapshot, Failure> {
         Failure::failed("unknown_snapshot", message)
             .hint("list the snapshots with 'klog cluster snapshot list'")
     })
-}
-
-fn to_json(snapshot: &Snapshot) -> Value {
-    let nodes: Vec<i32> = snapshot.nodes.iter().map(|id| id.get()).collect();
-    json!({ "snapshot": snapshot.name, "created": snapshot.created.0, "bytes": snapshot.bytes(), "nodes": nodes })
 }

@@ -1,26 +1,27 @@
 //! `klog cluster status`.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use klog::cluster::{
     Cluster, ClusterState, Home, NodeStatus, Partitions, Role, ServiceStatus, State, Status,
 };
 use klog::inspect::awaiting_repair;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
 use super::definition::DefinedClusterArgs;
-use super::{runtime, services};
+use super::runtime;
+use super::services::{self, ConnectionDetails};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::hints::Hint;
 use crate::error::{FAILED, SilentExit};
-use crate::output::report::{count_of, format_size, list_of, or_dash};
+use crate::output::report::{Row, count_of, format_size, list_of, or_dash};
 use crate::output::{Output, clear_screen, is_peer_closed};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-const HEADERS: &[&str] =
-    &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];
 
 #[derive(clap::Args)]
 struct StatusArgs {
@@ -29,6 +30,105 @@ struct StatusArgs {
     /// Refresh every second
     #[arg(long)]
     watch: bool,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct StatusJson<'a> {
+    name: &'a str,
+    brokers: &'a str,
+    nodes: Vec<NodeRow<'a>>,
+    partitions: Option<usize>,
+    under_replicated: Option<usize>,
+    offline: Option<usize>,
+    #[serde(flatten)]
+    details: Option<ConnectionDetails>,
+}
+
+#[derive(Serialize)]
+struct NodeRow<'a> {
+    id: i32,
+    pid: Option<i32>,
+    address: String,
+    internal_address: String,
+    state: String,
+    /// The table shows the network faults next to the state.
+    #[serde(skip)]
+    state_with_faults: String,
+    answers: Option<bool>,
+    role: Option<String>,
+    leader_of: Option<usize>,
+    in_sync: Option<usize>,
+    replicas: Option<usize>,
+    memory: Option<u64>,
+    disk: u64,
+    data: &'a Path,
+    log: &'a Path,
+    cut_from: Vec<i32>,
+    hidden: bool,
+    delay_ms: Option<u32>,
+    /// The partitions that await repair.
+    damaged: Vec<String>,
+}
+
+impl NodeRow<'_> {
+    /// Also searches the node's data directory for damaged partitions.
+    fn read(node: &NodeStatus) -> NodeRow<'_> {
+        let damaged = awaiting_repair(&node.node.data);
+        let (in_sync, replicas) = node.in_sync.unzip();
+        NodeRow {
+            id: node.node.id().get(),
+            pid: node.pid,
+            address: node.node.address(),
+            internal_address: node.node.internal_address(),
+            state: node.state.to_string(),
+            state_with_faults: state_of(node),
+            answers: node.answers,
+            role: node.role.map(|role| role.to_string()),
+            leader_of: node.leader_of,
+            in_sync,
+            replicas,
+            memory: node.memory,
+            disk: node.disk,
+            data: &node.node.data,
+            log: &node.node.log,
+            cut_from: node.cut_from.iter().map(|id| id.get()).collect(),
+            hidden: node.hidden,
+            delay_ms: node.delay_ms,
+            damaged,
+        }
+    }
+}
+
+impl Row for NodeRow<'_> {
+    const HEADERS: &'static [&'static str] = &[
+        "node",
+        "pid",
+        "address",
+        "state",
+        "role",
+        "leader of",
+        "in sync",
+        "memory",
+        "disk",
+        "data",
+    ];
+
+    fn cells(&self) -> Vec<String> {
+        let in_sync = self.in_sync.zip(self.replicas);
+        vec![
+            self.id.to_string(),
+            or_dash(self.pid),
+            self.address.clone(),
+            self.state_with_faults.clone(),
+            or_dash(self.role.as_ref()),
+            or_dash(self.leader_of),
+            or_dash(in_sync.map(|(synced, hosted)| format!("{synced}/{hosted}"))),
+            or_dash(self.memory.map(format_size)),
+            format_size(self.disk),
+            self.data.display().to_string(),
+        ]
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -66,19 +166,38 @@ fn run(args: StatusArgs, ctx: &Context) -> anyhow::Result<()> {
 /// Clears the terminal and prints the current status.
 pub async fn draw(home: &Home, state: &ClusterState, out: Output) -> anyhow::Result<()> {
     let status = Status::of(state).await;
-    if clear_screen(out)? { show(home, state, &status, out) } else { Ok(()) }
+    let is_cleared = clear_screen(out)?;
+    if is_cleared {
+        show(home, state, &status, out)?;
+    }
+    Ok(())
 }
 
 fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyhow::Result<()> {
+    let mut nodes = Vec::new();
+    for node in &status.nodes {
+        nodes.push(NodeRow::read(node));
+    }
     if out.json {
-        out.print_json(&services::with_details(object(status), home, state))?;
+        let cluster = StatusJson {
+            name: &status.name,
+            brokers: &status.brokers,
+            nodes,
+            partitions: status.partitions.map(|counts| counts.all_count),
+            under_replicated: status.partitions.map(|counts| counts.short_count),
+            offline: status.partitions.map(|counts| counts.offline_count),
+            details: ConnectionDetails::of(home, state),
+        };
+        out.print_json(&json!(cluster))?;
         return Ok(());
     }
+
     // The data directory makes lines long, so it needs -v.
-    let columns = if out.verbose { HEADERS.len() } else { HEADERS.len() - 1 };
-    let rows = status.nodes.iter().map(row).chain(home.services().into_iter().map(service_row));
+    let columns = if out.verbose { NodeRow::HEADERS.len() } else { NodeRow::HEADERS.len() - 1 };
+    let rows = nodes.iter().map(NodeRow::cells).chain(home.services().into_iter().map(service_row));
     let rows = rows.map(|row| row.into_iter().take(columns).collect()).collect::<Vec<_>>();
-    out.table(&HEADERS[..columns], &rows)?;
+    out.table(&NodeRow::HEADERS[..columns], &rows)?;
+
     services::note_access(state, out);
     for listener in state.nodes.iter().flat_map(|node| state.published_listeners(node)) {
         out.info(format!(
@@ -88,16 +207,15 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
             listener.address()
         ));
     }
-    for node in &status.nodes {
-        let id = node.node.id();
-        let damaged = awaiting_repair(&node.node.data);
+    for NodeRow { id, damaged, .. } in &nodes {
         if !damaged.is_empty() {
             out.warn(format!(
                 "node {id} has damaged records in {}; see 'klog cluster logs {id}'",
-                list_of(&damaged)
+                list_of(damaged)
             ));
         }
     }
+
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
         let offline =
             if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
@@ -145,21 +263,6 @@ pub fn state_of(node: &NodeStatus) -> String {
     text
 }
 
-fn row(node: &NodeStatus) -> Vec<String> {
-    vec![
-        node.node.id().to_string(),
-        or_dash(node.pid),
-        node.node.address(),
-        state_of(node),
-        or_dash(node.role),
-        or_dash(node.leader_of),
-        or_dash(node.in_sync.map(|(synced, hosted)| format!("{synced}/{hosted}"))),
-        or_dash(node.memory.map(format_size)),
-        format_size(node.disk),
-        node.node.data.display().to_string(),
-    ]
-}
-
 fn service_row(status: ServiceStatus) -> Vec<String> {
     let mut row = vec![
         status.service.to_string(),
@@ -167,37 +270,13 @@ fn service_row(status: ServiceStatus) -> Vec<String> {
         or_dash(status.url),
         status.state.to_string(),
     ];
-    row.resize(HEADERS.len(), "-".to_owned());
+    row.resize(NodeRow::HEADERS.len(), "-".to_owned());
     row
-}
-
-fn object(status: &Status) -> Value {
-    let nodes: Vec<Value> = status.nodes.iter().map(node_object).collect();
-    json!({
-        "name": status.name, "brokers": status.brokers, "nodes": nodes,
-        "partitions": status.partitions.map(|counts| counts.all_count),
-        "under_replicated": status.partitions.map(|counts| counts.short_count),
-        "offline": status.partitions.map(|counts| counts.offline_count),
-    })
-}
-
-fn node_object(node: &NodeStatus) -> Value {
-    json!({
-        "id": node.node.id().get(), "pid": node.pid, "address": node.node.address(), "internal_address": node.node.internal_address(),
-        "state": node.state.to_string(), "answers": node.answers, "role": node.role.map(|role| role.to_string()),
-        "leader_of": node.leader_of, "in_sync": node.in_sync.map(|(synced, _)| synced), "replicas": node.in_sync.map(|(_, hosted)| hosted),
-        "memory": node.memory, "disk": node.disk, "data": node.node.data, "log": node.node.log,
-        "cut_from": node.cut_from.iter().map(|id| id.get()).collect::<Vec<_>>(), "hidden": node.hidden, "delay_ms": node.delay_ms,
-        "damaged": awaiting_repair(&node.node.data),
-    })
 }
 
 /// Fails if a node or service died, so that scripts can detect it.
 fn check_alive(home: &Home, status: &Status) -> anyhow::Result<()> {
-    match status.nodes.iter().any(|node| node.state == State::Died)
-        || home.services().iter().any(|service| service.state == State::Died)
-    {
-        true => Err(SilentExit(FAILED).into()),
-        false => Ok(()),
-    }
+    let has_died = status.nodes.iter().any(|node| node.state == State::Died)
+        || home.services().iter().any(|service| service.state == State::Died);
+    if has_died { Err(SilentExit(FAILED).into()) } else { Ok(()) }
 }

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use klog::cluster::{FaultSpec, RequestTrace, TraceEvent, TracedRequest};
 use klog::toolkit::format::time::format_time;
 use klog::types::{BrokerId, visible};
+use serde::Serialize;
 use serde_json::json;
 
 use super::fault::FilterArgs;
@@ -28,6 +29,22 @@ struct TraceArgs {
     all: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
+}
+
+/// A request as `--json` prints it.
+#[derive(Serialize)]
+struct RequestLine<'a> {
+    time: String,
+    node: i32,
+    client_id: &'a str,
+    api: &'a str,
+    version: i16,
+    topics: &'a [String],
+    groups: &'a [String],
+    txn_ids: &'a [String],
+    result: &'a str,
+    faults: &'a [i64],
+    latency_ms: f64,
 }
 
 pub fn command() -> Subcommand {
@@ -56,10 +73,12 @@ fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut trace = RequestTrace::attach(&home, &filter, args.all).await?;
         // Programs wait for this line, so -q does not hide it.
         out.warn(format!("tracing {}", format_nodes(trace.nodes())));
-        while let Some(events) =
-            trace.next(shutdown.is_requested() || is_peer_closed(&io::stdout())).await
-        {
-            events.into_iter().try_for_each(|event| print(event, out)).map_err(stdout_error)?;
+        loop {
+            let is_done = shutdown.is_requested() || is_peer_closed(&io::stdout());
+            let Some(events) = trace.next(is_done).await else { break };
+            for event in events {
+                print(event, out).map_err(stdout_error)?;
+            }
         }
         Ok(())
     })
@@ -71,13 +90,8 @@ fn print(event: TraceEvent, out: Output) -> io::Result<()> {
         TraceEvent::Detached(id) => out.info(format!("node {id} has stopped")),
         TraceEvent::Requests(id, requests, lost_count) => {
             let line = if out.json { json_line } else { text_line };
-            io::stdout().write_all(
-                requests
-                    .iter()
-                    .map(|request| line(id, request) + "\n")
-                    .collect::<String>()
-                    .as_bytes(),
-            )?;
+            let text: String = requests.iter().map(|request| line(id, request) + "\n").collect();
+            io::stdout().write_all(text.as_bytes())?;
             if lost_count > 0 {
                 out.warn(format!(
                     "lost {lost_count} lines from node {id}, because the output was read too \
@@ -102,11 +116,20 @@ fn json_line(node: BrokerId, request: &TracedRequest) -> String {
         faults,
         latency_us,
     } = request;
-    let line = json!({
-        "time": format_time(*time_ms), "node": node.get(), "client_id": client_id, "api": api, "version": version, "topics": topics,
-        "groups": groups, "txn_ids": txn_ids, "result": result, "faults": faults, "latency_ms": *latency_us as f64 / 1000.0,
-    });
-    line.to_string()
+    let line = RequestLine {
+        time: format_time(*time_ms),
+        node: node.get(),
+        client_id,
+        api,
+        version: *version,
+        topics,
+        groups,
+        txn_ids,
+        result,
+        faults,
+        latency_ms: *latency_us as f64 / 1000.0,
+    };
+    json!(line).to_string()
 }
 
 fn text_line(node: BrokerId, request: &TracedRequest) -> String {
@@ -132,7 +155,9 @@ fn text_line(node: BrokerId, request: &TracedRequest) -> String {
         .filter(|(_, names)| !names.is_empty())
     {
         let mut shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| word(name)).collect();
-        shown.extend((names.len() > NAMES_MAX).then(|| "…".to_owned()));
+        if names.len() > NAMES_MAX {
+            shown.push("…".to_owned());
+        }
         line += &format!(" {label}={}", shown.join(","));
     }
     line += &format!(" {result} {:.1}ms", *latency_us as f64 / 1000.0);

@@ -2,6 +2,7 @@
 
 use klog::client::Topics;
 use klog::types::BrokerId;
+use serde::Serialize;
 use serde_json::json;
 
 use super::parse_node_id;
@@ -19,6 +20,12 @@ struct UnregisterArgs {
     /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct UnregisteredBroker {
+    id: i32,
 }
 
 pub fn command() -> Subcommand {
@@ -48,7 +55,7 @@ fn run(args: UnregisterArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     session.block_on(session.client.admin().unregister_broker(id))?;
     if out.json {
-        out.print_json(&json!({ "id": id.get() }))?;
+        out.print_json(&json!(UnregisteredBroker { id: id.get() }))?;
     }
     out.info(format!("unregistered broker {id}"));
     Ok(())

@@ -1,6 +1,6 @@
 //! `klog cluster up`: starts a persistent local cluster, in the foreground or the background.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -11,17 +11,19 @@ use klog::cluster::{
 };
 use klog::config::{self, ConfigError};
 use klog::toolkit::topic_config::lower_defaults;
+use serde::Serialize;
 use serde_json::json;
 
-use super::compose::{self, Summary};
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
 use super::run::{exit_status_suffix, log_tail_suffix};
+use super::services::ConnectionDetails;
 use super::{
     current_exe, interruptible_by, merge_names, nodes, parse_port, runtime, services, status,
     with_unset_hint,
 };
 use crate::cmd::topic::apply;
 use crate::command::{Names, Scope, Subcommand};
+use crate::containers::compose::{self, ServiceRow, Summary};
 use crate::context::Context;
 use crate::error::{Failure, SilentExit};
 use crate::output::report::{format_nodes, list_of};
@@ -70,6 +72,34 @@ struct UpArgs {
     /// Only show what a Compose file would start
     #[arg(long)]
     dry_run: bool,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct StartedCluster<'a> {
+    name: &'a str,
+    brokers: String,
+    /// The nodes that were not running before.
+    started: Vec<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compose: Option<Vec<ServiceRow<'a>>>,
+    #[serde(flatten)]
+    details: Option<ConnectionDetails>,
+}
+
+/// The result of `--dry-run` for `--json`.
+#[derive(Serialize)]
+struct PlannedCluster<'a> {
+    name: String,
+    compose: Vec<ServiceRow<'a>>,
+    nodes: Vec<PlannedNode>,
+    topics: &'a [cluster::Topic],
+}
+
+#[derive(Serialize)]
+struct PlannedNode {
+    id: i32,
+    configs: BTreeMap<String, String>,
 }
 
 pub fn command() -> Subcommand {
@@ -147,6 +177,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         None => {}
     }
+
     warn_ignored_configs(&plan, out);
     let saved_state = plan.home.read().ok().flatten();
     let detach = args.detach;
@@ -157,14 +188,14 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         let retry_command = if detach { "up -d" } else { "up" };
         let up = interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(&environment))
             .await
-            .map_err(|error| match plan.anew {
+            .map_err(|error| {
                 // A file replaces the saved configs.
-                true => error,
-                false => with_unset_hint(error, &plan.home, retry_command),
+                if plan.anew { error } else { with_unset_hint(error, &plan.home, retry_command) }
             })?;
-        summary
-            .iter_mut()
-            .for_each(|summary| summary.set_addresses(&plan.home, up.cluster.state()));
+
+        if let Some(summary) = &mut summary {
+            summary.set_addresses(&plan.home, up.cluster.state());
+        }
         match print_started(&up, &plan.home, summary.as_ref(), start_time.elapsed(), out) {
             // Do not exit here, because a foreground cluster would then keep running.
             Err(error) if !detach => {
@@ -172,6 +203,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             }
             result => result?,
         }
+
         if has_lost_state && matches!(up.came, StartOutcome::Started { .. }) {
             out.warn(format!(
                 "the cluster had no state file: {}",
@@ -179,22 +211,21 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             ));
         }
         let state = up.cluster.state().clone();
-        // The cluster is up even if the record cannot be written.
-        for grant in plan
-            .anew
-            .then(|| environment.record_grants(&up.cluster).unwrap_or_default())
-            .into_iter()
-            .flatten()
-        {
-            out.warn(format!(
-                "'{grant}' is no longer in the file but was not undone; use 'klog user delete' or \
-                 'klog acl remove'"
-            ));
+        if plan.anew {
+            // The cluster is up even if the record cannot be written.
+            let dropped = environment.record_grants(&up.cluster).unwrap_or_default();
+            for grant in dropped {
+                out.warn(format!(
+                    "'{grant}' is no longer in the file but was not undone; use 'klog user delete' \
+                     or 'klog acl remove'"
+                ));
+            }
         }
         if let Some(saved_state) = &saved_state {
             warn_dropped_configs(saved_state, &plan, out);
             warn_lower_retention(saved_state, &state, out);
         }
+
         if let StartOutcome::Started { ids, readiness: Readiness::TakesRecords } = &up.came {
             nodes::check_leaders(&state, ids, out).await;
         }
@@ -205,6 +236,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         if all_run && !plan.topics.is_empty() {
             warn_topic_differences(&state, &plan.topics, out).await;
         }
+
         // Release the cluster's lock, so that `klog cluster kill` and others can change it.
         drop(up);
         if detach {
@@ -222,12 +254,9 @@ fn plan(
     out: Output,
 ) -> anyhow::Result<Plan> {
     let from_environment = cluster::named_by_environment();
-    let name = match (
-        merge_names(args.cluster.as_deref(), args.name.as_deref())?
-            .map(str::to_owned)
-            .or(description.name),
-        from_environment,
-    ) {
+    let named = merge_names(args.cluster.as_deref(), args.name.as_deref())?;
+    let named = named.map(str::to_owned).or(description.name);
+    let name = match (named, from_environment) {
         // All other subcommands would still select that cluster instead of the new one.
         (None, Some(dir)) if dir.contains('/') => {
             let failure = Failure::usage(format!(
@@ -245,6 +274,7 @@ fn plan(
             named.or(from_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned())
         }
     };
+
     let home = Home::named(&name).map_err(|error| match compose {
         Some(_) if matches!(error, cluster::ClusterError::Name { .. }) => {
             Failure::from(error).hint("choose one with --name")
@@ -260,18 +290,18 @@ fn plan(
             .into());
         }
     }
+
     out.hints.set_local_cluster(&home, Some(&name), default_brokers);
     let unset = validate_unset(&args.unset, &home)?;
     // ACLs in a file imply the authorizer, but removing them from the file must not allow
     // everything.
-    if let Some(mut saved) = home
-        .read()
-        .ok()
-        .flatten()
-        .filter(|saved| saved.options().sasl.is_some() && compose.is_none())
-        && let Some((key, class)) = saved.settings.remove_entry("authorizer.class.name")
+    let saved = home.read().ok().flatten();
+    if compose.is_none()
+        && let Some(saved) = saved
+        && saved.options().sasl.is_some()
+        && let Some((key, class)) = saved.settings.get_key_value("authorizer.class.name")
     {
-        description.settings.entry(key).or_insert(class);
+        description.settings.entry(key.clone()).or_insert_with(|| class.clone());
     }
     // `--unset` overrides the file.
     for settings in description
@@ -366,10 +396,16 @@ fn print_plan(plan: &Plan, summary: &Summary, out: Output) -> io::Result<()> {
     let node = |node: &cluster::DescribedNode| {
         let mut configs = plan.settings.clone();
         configs.extend(node.settings.clone());
-        json!({ "id": node.id.get(), "configs": configs })
+        PlannedNode { id: node.id.get(), configs }
     };
     let nodes: Vec<_> = plan.nodes.iter().flatten().map(node).collect();
-    out.print_json(&json!({ "name": plan.home.name(), "compose": summary.json(), "nodes": nodes, "topics": plan.topics }))
+    let planned = PlannedCluster {
+        name: plan.home.name(),
+        compose: summary.service_rows(),
+        nodes,
+        topics: &plan.topics,
+    };
+    out.print_json(&json!(planned))
 }
 
 fn print_started(
@@ -379,9 +415,51 @@ fn print_started(
     elapsed: Duration,
     out: Output,
 ) -> anyhow::Result<()> {
+    let state = up.cluster.state();
+    if !out.json
+        && let Some(summary) = summary
+    {
+        summary.print(out)?;
+    }
+
+    describe_outcome(up, elapsed, out);
+
+    services::note_addresses(home, state, out);
+    services::note_access(state, out);
+    services::warn_if_open(state, out);
+    session::warn_if_not_default(state, out);
+    for status in home.services() {
+        out.info(format!(
+            "{}: {}",
+            status.service,
+            status.url.unwrap_or_else(|| status.state.to_string())
+        ));
+    }
+
+    let started = match &up.came {
+        StartOutcome::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
+        StartOutcome::Already { .. } => Vec::new(),
+    };
+    if out.json {
+        let cluster = StartedCluster {
+            name: &state.name,
+            brokers: state.application_brokers(),
+            started,
+            compose: summary.map(Summary::service_rows),
+            details: ConnectionDetails::of(home, state),
+        };
+        out.print_json(&json!(cluster))?;
+    } else {
+        out.line(state.application_brokers())?;
+        io::stdout().flush()?;
+    }
+    Ok(())
+}
+
+/// Says which nodes were started, and warns about those that are paused or have an old config.
+fn describe_outcome(up: &Up, elapsed: Duration, out: Output) {
     let Up { cluster, came, outdated } = up;
     let state = cluster.state();
-    summary.filter(|_| !out.json).map(|summary| summary.print(out)).transpose()?;
     let name = &state.name;
     match came {
         StartOutcome::Started { ids, readiness } => {
@@ -415,6 +493,7 @@ fn print_started(
             }
         }
     }
+
     if !outdated.is_empty() {
         let are = if outdated.len() == 1 { "is" } else { "are" };
         let nodes = format_nodes(outdated);
@@ -423,44 +502,13 @@ fn print_started(
              cluster restart --rolling'"
         ));
     }
-    services::note_addresses(home, state, out);
-    services::note_access(state, out);
-    services::warn_if_open(state, out);
-    session::warn_if_not_default(state, out);
-    for status in home.services() {
-        out.info(format!(
-            "{}: {}",
-            status.service,
-            status.url.unwrap_or_else(|| status.state.to_string())
-        ));
-    }
-    let started = match came {
-        StartOutcome::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
-        StartOutcome::Already { .. } => Vec::new(),
-    };
-    match out.json {
-        true => {
-            let mut object =
-                json!({ "name": name, "brokers": state.application_brokers(), "started": started });
-            summary.into_iter().for_each(|summary| object["compose"] = summary.json());
-            out.print_json(&services::with_details(object, home, state))?
-        }
-        false => {
-            out.line(state.application_brokers())?;
-            io::stdout().flush()?;
-        }
-    }
-    Ok(())
 }
 
 /// Warns about nodes whose process is running but does not respond.
 async fn warn_unresponsive(state: &ClusterState, out: Output) {
-    for id in Status::of(state)
-        .await
-        .nodes
-        .iter()
-        .filter(|node| node.answers == Some(false))
-        .map(|node| node.node.id())
+    let status = Status::of(state).await;
+    for id in
+        status.nodes.iter().filter(|node| node.answers == Some(false)).map(|node| node.node.id())
     {
         out.warn(format!("node {id} is running but not responding; see 'klog cluster logs {id}'"));
     }
@@ -469,7 +517,8 @@ async fn warn_unresponsive(state: &ClusterState, out: Output) {
 /// Warns about existing topics that differ from the file, because `up` only creates missing ones.
 async fn warn_topic_differences(state: &ClusterState, description: &[cluster::Topic], out: Output) {
     let compare = async {
-        apply::differences(&state.connect_launcher(&state.brokers()).await?, description).await
+        let client = state.connect_launcher(&state.brokers()).await?;
+        apply::differences(&client, description).await
     };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
@@ -493,6 +542,7 @@ async fn run_in_foreground(
     let draws = io::stdout().is_terminal() && !out.json && !out.quiet;
     const STOP_HINT: &str = "press Ctrl-C to stop the cluster";
     out.info(STOP_HINT);
+
     // Each redraw clears the screen, so recent events are printed again below the table.
     let mut recent = VecDeque::new();
     let mut watch = Watch::new(home, state);
@@ -501,8 +551,12 @@ async fn run_in_foreground(
         tokio::select! {
             _ = ends.next() => return down(home, ends, out).await,
             changes = watch.changes() => {
-                changes.iter().for_each(|change| print_change(change, out));
-                recent.extend(changes.iter().filter(|_| draws).map(describe_change));
+                for change in &changes {
+                    print_change(change, out);
+                }
+                if draws {
+                    recent.extend(changes.iter().map(describe_change));
+                }
                 recent.drain(..recent.len().saturating_sub(MAX_RECENT_EVENTS));
                 tokio::select! {
                     _ = ends.next() => return down(home, ends, out).await,
@@ -517,8 +571,12 @@ async fn run_in_foreground(
                     // Writing to a closed terminal fails before SIGHUP arrives. Ignore that,
                     // because the nodes must still be stopped.
                     let _ = status::draw(home, &state, out).await;
-                    let _ = summary.map(|summary| summary.print(out));
-                    recent.iter().for_each(|line| out.info(line));
+                    if let Some(summary) = summary {
+                        let _ = summary.print(out);
+                    }
+                    for line in &recent {
+                        out.info(line);
+                    }
                     out.info(STOP_HINT);
                 }
                 // Another command removed the cluster.
@@ -539,11 +597,10 @@ async fn is_down(home: &Home) -> bool {
         return false;
     }
     // If the lock times out, check again after the next event.
-    let Some(cluster) =
-        Cluster::open(home).await.ok().filter(|cluster| all_stopped(cluster.state()))
-    else {
+    let Ok(cluster) = Cluster::open(home).await else { return false };
+    if !all_stopped(cluster.state()) {
         return false;
-    };
+    }
     // The foreground command is about to exit, and must leave nothing running.
     cluster.stop_services(&services::all(home)).await;
     true

@@ -4,11 +4,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use klog::broker::{Advertised, ServerConfig};
-use klog::config::items_of;
+use klog::config::{Settings, items_of};
 use klog::toolkit::listeners::{parse_advertised_address, parse_listen_address, wildcard_host};
 
-use super::ignored::Ignored;
-use super::server_config::{CLIENT_PORT, ClusterFlags, to_advertised};
+use super::flags::{CLIENT_PORT, ClusterFlags, to_advertised};
+use crate::containers::image::ignored::Ignored;
 use crate::error::Failure;
 
 /// With `--env`, binds each advertised port unless `listeners` is set: on the host of `--listen`,
@@ -16,10 +16,8 @@ use crate::error::Failure;
 pub fn derive_listeners(config: &mut ServerConfig, flags: &ClusterFlags) -> Result<(), Failure> {
     let settings = &mut config.settings;
     if !settings.contains_key("listeners") && settings.contains_key("advertised.listeners") {
-        let host = match (
-            config.listen.rsplit_once(':').filter(|_| flags.has_listen),
-            settings.get("host.name"),
-        ) {
+        let listen = if flags.has_listen { config.listen.rsplit_once(':') } else { None };
+        let host = match (listen, settings.get("host.name")) {
             // An inherited socket names no host.
             (Some(("fd", _)), None) => "127.0.0.1".to_owned(),
             (Some(("fd", _)) | None, Some(host)) => bracketed(host),
@@ -38,6 +36,7 @@ pub fn derive_listeners(config: &mut ServerConfig, flags: &ClusterFlags) -> Resu
         settings.insert("listeners".to_owned(), listeners.join(","));
         settings.remove("host.name");
     }
+
     if items_of(settings, "listeners").any(|listener| listener.starts_with("CONTROLLER://")) {
         settings
             .entry("controller.listener.names".to_owned())
@@ -54,17 +53,8 @@ pub fn apply_legacy(
     in_container: bool,
     ignored: &mut Ignored,
 ) -> Result<(), Failure> {
-    let mut legacy = |keys: [&str; 2], is_replaced: bool| {
-        let values = keys.map(|key| config.settings.get(key).filter(|value| !value.is_empty()));
-        ignored.names.extend(
-            keys.iter()
-                .zip(values)
-                .filter(|(_, value)| is_replaced && value.is_some())
-                .map(|(key, _)| (*key).to_owned()),
-        );
-        Some(values).filter(|values| !is_replaced && values.iter().any(Option::is_some))
-    };
-    if let Some([host, port]) = legacy(["host.name", "port"], flags.has_listen) {
+    let legacy = legacy_address(&config.settings, ["host.name", "port"], flags.has_listen, ignored);
+    if let Some([host, port]) = legacy {
         let host = host
             .map_or(if in_container { wildcard_host() } else { "127.0.0.1" }.to_owned(), |host| {
                 bracketed(host)
@@ -74,9 +64,12 @@ pub fn apply_legacy(
             .map_err(|reason| Failure::usage(format!("{reason} (in host.name)")))?;
         flags.has_listen = true;
     }
+
     let is_replaced =
         config.advertise.is_some() || config.settings.contains_key("advertised.listeners");
-    if let Some([host, port]) = legacy(["advertised.host.name", "advertised.port"], is_replaced) {
+    let keys = ["advertised.host.name", "advertised.port"];
+    let legacy = legacy_address(&config.settings, keys, is_replaced, ignored);
+    if let Some([host, port]) = legacy {
         let host = host
             .or(config.settings.get("host.name"))
             .cloned()
@@ -92,6 +85,27 @@ pub fn apply_legacy(
             })?));
     }
     Ok(())
+}
+
+/// Returns the values of a legacy host key and port key, if one is set. If a newer config replaces
+/// them, adds them to `ignored` instead.
+fn legacy_address<'a>(
+    settings: &'a Settings,
+    keys: [&str; 2],
+    is_replaced: bool,
+    ignored: &mut Ignored,
+) -> Option<[Option<&'a String>; 2]> {
+    let values = keys.map(|key| settings.get(key).filter(|value| !value.is_empty()));
+    if !is_replaced {
+        return values.iter().any(Option::is_some).then_some(values);
+    }
+
+    for (key, value) in keys.into_iter().zip(values) {
+        if value.is_some() {
+            ignored.names.insert(key.to_owned());
+        }
+    }
+    None
 }
 
 /// With `--env`, listens on all interfaces unless an address is configured.
@@ -113,6 +127,7 @@ pub fn apply_container_defaults(
                 .get_or_insert(Advertised { host: "localhost".to_owned(), port: CLIENT_PORT });
         }
     }
+
     // A Kafka node without the controller role has no controller listener, but every klog node
     // needs one.
     let voter = voters.and_then(|voters| voters.get(&config.node_id).or(voters.values().next()));

@@ -7,17 +7,13 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::{self, JAAS, is_text, start_key, text, yaml};
-use klog::toolkit::properties::providers::{PROVIDERS, Providers};
-use klog::toolkit::properties::{self, Property};
+use klog::config::{self, is_text, text, yaml};
+use klog::toolkit::properties;
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 
-use super::environment::Variable;
-use super::foreign_keys;
-use super::server_config::FLAGS;
+use super::flags::FLAGS;
+use crate::containers::image::server_properties::{self, Apply};
 use crate::error::Failure;
-
-type Apply<'a> = &'a mut dyn FnMut(&str, &str) -> Result<(), String>;
 
 /// Calls `apply` with the name and value of each config, in order. Its errors get the line number.
 /// The legacy and vendor keys of a properties file go to `foreign`.
@@ -25,10 +21,12 @@ pub fn read(path: &Path, foreign: &mut config::Settings, apply: Apply<'_>) -> an
     let context = || format!("cannot read {}", path.display());
     if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("properties")) {
         let entries = properties::read(path).with_context(context)?;
-        let result = apply_properties(entries, None, foreign, apply);
+        let flags = [&FLAGS[..], &["secret"]].concat();
+        let result = server_properties::apply_file(entries, &flags, foreign, apply);
         return result
             .map_err(|reason| Failure::usage(format!("{}, {reason}", path.display())).into());
     }
+
     let text = text::read(path).with_context(context)?;
     if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
         return Ok(());
@@ -37,83 +35,6 @@ pub fn read(path: &Path, foreign: &mut config::Settings, apply: Apply<'_>) -> an
     YamlVisitor { apply }.deserialize(settings).map_err(|error| {
         Failure::usage(format!("{}: {}", path.display(), yaml::problem(&text, &error))).into()
     })
-}
-
-/// Treats variables like the lines of a properties file, which is what the images turn them into.
-pub fn take_variables(
-    variables: Vec<Variable>,
-    foreign: &mut config::Settings,
-    apply: Apply<'_>,
-) -> Result<(), Failure> {
-    let numbered = variables
-        .into_iter()
-        .enumerate()
-        .map(|(line, Variable { name, key, value })| (name, Property { line, key, value }));
-    let (names, entries): (Vec<_>, Vec<_>) = numbered.unzip();
-    apply_properties(entries, Some(&names), foreign, apply).map_err(Failure::usage)
-}
-
-/// Reports all errors at once. If there are `variables`, an entry's line is an index into them.
-fn apply_properties(
-    mut entries: Vec<Property>,
-    variables: Option<&[String]>,
-    foreign: &mut config::Settings,
-    apply: Apply<'_>,
-) -> Result<(), String> {
-    let providers = Providers::take_from(&mut entries);
-    let mut errors = Vec::new();
-    for entry in entries {
-        let key = entry.key.as_str();
-        let variable = variables.and_then(|names| names.get(entry.line));
-        let is_flag = variable.is_none() && (FLAGS.contains(&key) || key == "secret");
-        let is_key = variable.is_some()
-            || entry.has_printable_key()
-            || key.starts_with("confluent.")
-            || foreign_keys::is_of_absent_component(key);
-        // A continuation has joined the next line to this value. A later error about the value
-        // would print that line's password.
-        let result = if !key.ends_with(JAAS)
-            && entry.value.to_ascii_lowercase().replace('_', ".").contains(JAAS)
-        {
-            Err(format!("the value contains {JAAS}: check for a trailing backslash"))
-        } else if is_flag || start_key(key).is_some() {
-            apply_known(&entry, &providers, apply)
-        } else if is_key {
-            foreign_keys::check(&key.to_ascii_lowercase())
-                .map(|()| _ = foreign.insert(entry.key.clone(), entry.value.clone()))
-        } else {
-            Err("unknown or invalid config".to_owned())
-        };
-        if let Err(reason) = result {
-            errors.push(format!(
-                "{}: {reason}",
-                variable.cloned().unwrap_or_else(|| format!("line {}", entry.line))
-            ));
-        }
-    }
-    if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
-}
-
-fn apply_known(entry: &Property, providers: &Providers, apply: Apply<'_>) -> Result<(), String> {
-    // An unexpanded variable would be a guessable password.
-    if providers.has_unknown_provider(&entry.value) {
-        return Err(format!(
-            "the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}"
-        ));
-    }
-    let value = providers.resolve(&entry.value)?;
-    // A value with '=' may have swallowed another setting, which could be a password. Errors about
-    // lists come later and quote them.
-    let hidden = || format!("invalid value for {}", entry.key);
-    if value.contains('=')
-        && (entry.key.ends_with("listeners")
-            || entry.key.ends_with("mechanisms")
-            || entry.key.ends_with(".map"))
-    {
-        return Err(hidden());
-    }
-    apply(&entry.key, &value)
-        .map_err(|reason| if value.contains(['=', '\n']) { hidden() } else { reason })
 }
 
 struct YamlVisitor<'a> {

@@ -45,10 +45,12 @@ struct Buffer {
 /// Returns the filter from `--log-level`, `KLOG_LOG`, or `-v` and `-q`, in that order of
 /// precedence.
 pub fn filter(log_level: Option<&str>, out: Output) -> Result<Targets, Failure> {
-    let default = match (out.verbose, out.quiet) {
-        (true, _) => LevelFilter::DEBUG,
-        (false, true) => LevelFilter::WARN,
-        (false, false) => LevelFilter::INFO,
+    let default = if out.verbose {
+        LevelFilter::DEBUG
+    } else if out.quiet {
+        LevelFilter::WARN
+    } else {
+        LevelFilter::INFO
     };
     let (source, text) = match log_level {
         Some(text) => ("--log-level", text.to_owned()),
@@ -57,10 +59,13 @@ pub fn filter(log_level: Option<&str>, out: Output) -> Result<Targets, Failure> 
             std::env::var_os(FILTER_VARIABLE).unwrap_or_default().to_string_lossy().into_owned(),
         ),
     };
-    let level = |text: &str| {
-        let level = text.parse::<LevelFilter>().ok().filter(|_| !text.is_empty());
-        level.ok_or_else(|| Failure::usage(format!("invalid level '{text}' in {source}: expected off, error, warn, info, debug or trace")))
+    let level = |text: &str| match text.parse::<LevelFilter>() {
+        Ok(level) if !text.is_empty() => Ok(level),
+        Ok(_) | Err(_) => Err(Failure::usage(format!(
+            "invalid level '{text}' in {source}: expected off, error, warn, info, debug or trace"
+        ))),
     };
+
     let mut filter = Targets::new().with_default(default);
     for directive in text.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
         filter = match directive.split_once('=') {
@@ -88,12 +93,14 @@ impl Log {
             .name("klog-log".to_owned())
             .spawn(move || writer.drain())
             .context("cannot start the log thread")?;
+
         let format = tracing_subscriber::fmt::layer().with_writer(Arc::clone(&log));
         let format =
             if is_json { format.json().flatten_event(true).boxed() } else { format.boxed() };
         tracing::subscriber::set_global_default(
             tracing_subscriber::registry().with(format).with(filter),
         )?;
+
         let flushed = Arc::clone(&log);
         std::panic::set_hook(Box::new(move |panic| {
             let backtrace = std::backtrace::Backtrace::capture();
@@ -101,7 +108,12 @@ impl Log {
                 .then(|| backtrace.to_string());
             let location = panic.location().map(ToString::to_string);
             let message = panic.payload_as_str().unwrap_or("no message");
-            tracing::error!(target: "klog::broker", location, backtrace, "a thread panicked: {message}");
+            tracing::error!(
+                target: "klog::broker",
+                location,
+                backtrace,
+                "a thread panicked: {message}"
+            );
             // The process may be about to abort.
             flushed.flush_briefly();
         }));
@@ -129,8 +141,13 @@ impl Log {
             let Buffer { lines, dropped_count, .. } =
                 std::mem::replace(&mut *buffer, Buffer { is_writing: true, ..Buffer::default() });
             drop(buffer);
+
             if dropped_count != 0 {
-                tracing::warn!(target: "klog::broker", count = dropped_count, "dropped log lines because stderr was not read fast enough");
+                tracing::warn!(
+                    target: "klog::broker",
+                    count = dropped_count,
+                    "dropped log lines because stderr was not read fast enough"
+                );
             }
             // There is nowhere to report that stderr is closed.
             let _ = io::stderr().write_all(lines.as_bytes());

@@ -1,19 +1,15 @@
 //! `klog serve`: runs one node in this process until a termination signal.
 
 mod addresses;
-mod command;
+mod args;
 mod config_file;
-pub mod container;
-mod environment;
-mod foreign_keys;
-mod ignored;
-mod image_security;
-mod jaas_file;
+mod flags;
 mod kafka_keys;
 mod logging;
-pub mod mounts;
 mod server_config;
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,16 +17,17 @@ use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
 use klog::cluster::ShutdownSignals;
 use klog::types::CollectMap as _;
+use serde::Serialize;
 use serde_json::json;
 use tokio::runtime::Builder;
 
 use super::schema::serve::EmbeddedRegistry;
+use crate::command::Subcommand;
+use crate::containers::image::environment::Environment;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
-pub use command::command;
-use command::{LogFormat, ServeArgs};
-use environment::Environment;
+use args::{LogFormat, ServeArgs};
 use logging::Log;
 
 /// The threads besides the workers: two for the quorum, and one each for the waker, the disk and
@@ -41,28 +38,89 @@ const EXTRA_THREADS_MIN: usize = 5;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The line that `--json` prints when the node is ready.
+#[derive(Serialize)]
+struct Ready<'a> {
+    id: i32,
+    address: String,
+    data: &'a Path,
+    metrics: Option<String>,
+    /// The address of each listener after the first, by name.
+    more_listeners: BTreeMap<&'a str, String>,
+    registry: Option<&'a String>,
+}
+
+pub fn command() -> Subcommand {
+    Subcommand::new("serve", "Run a broker", run)
+        .details(
+            "With no flags, the broker listens on 127.0.0.1:9092 and stores data in ./klog-data. \
+             It prints one line with its address to stdout when it is ready. SIGTERM or Ctrl-C \
+             shuts it down gracefully.\n\nKafka's node.id, listeners, advertised.listeners and \
+             log.dirs configs also work; flags override them. 'listeners' can define several \
+             listeners, each with its own security protocol (listener.security.protocol.map) and \
+             advertised address. --listen and --advertise apply to the first. Clients receive the \
+             broker addresses for the listener that they connected to.\n\n\
+             A node in a cluster needs --internal-listen, --peers and the cluster secret. Set the \
+             secret in KLOG_CLUSTER_SECRET or as 'secret:' in the config file.\n\n\
+             A listen address of the form fd:N uses the socket inherited as file descriptor N.",
+        )
+        .examples(&[
+            ("klog serve", "Run a broker for local clients"),
+            (
+                "klog serve --node-id 4 --internal-listen k4:9093 --peers \
+                 1@k1:9093,2@k2:9093,3@k3:9093",
+                "Join a cluster that has three voters",
+            ),
+            ("klog serve --env", "Replace a Kafka container, keeping its environment"),
+            ("klog serve --http 127.0.0.1:9308", "Expose Prometheus metrics"),
+            (
+                "klog serve --log-level debug",
+                "Log each request with its client ID, error and latency",
+            ),
+            (
+                "klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin",
+                "Require SASL authentication and create the first user",
+            ),
+            (
+                "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 -c \
+                 tls.properties",
+                "Serve plaintext locally and TLS remotely; tls.properties sets \
+                 ssl.keystore.location",
+            ),
+            (
+                "klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3",
+                "Accept clients from other machines",
+            ),
+        ])
+}
+
 fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(path) = &ctx.connection.file {
         return Err(Failure::usage("-F is for client properties")
             .hint(format!("use '-c {path}' to load a broker config file"))
             .into());
     }
+
     let filter = logging::filter(args.log_level.as_deref(), ctx.out)?;
     let (mut config, mut warnings) =
         server_config::load(&args, &Environment::new(std::env::vars_os()))?;
     let configured = addresses::configured(&config, args.registry.registry_listen.as_deref());
-    if let Some(address) = args.registry.registry_listen.as_mut().filter(|_| args.env) {
+    if args.env
+        && let Some(address) = &mut args.registry.registry_listen
+    {
         addresses::widen(address, &configured);
     }
     let mut registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
-    if let Some(registry) = &mut registry
-        && let Err(in_use) = registry.add_ipv6_loopback(&configured)
-    {
-        warnings.push(in_use.to_string());
+    if let Some(registry) = &mut registry {
+        let added = registry.add_ipv6_loopback(&configured);
+        if let Err(in_use) = added {
+            warnings.push(in_use.to_string());
+        }
     }
     if args.env {
         addresses::widen_all(&mut config, &configured);
     }
+
     // Each connection and segment needs a descriptor, and the usual soft limit is low.
     klog::os::sys::raise_descriptor_limit();
     // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the
@@ -73,11 +131,13 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
     crate::process::threads::check(workers_count + EXTRA_THREADS_MIN)?;
+
     let is_json = args.log_format == Some(LogFormat::Json);
     let log = Log::install(filter, is_json)?;
     for warning in warnings.into_iter().chain(server_config::unreachable_warning(&config)) {
         tracing::warn!(target: "klog::broker", "{warning}");
     }
+
     let runtime = Builder::new_multi_thread()
         .worker_threads(workers_count)
         .enable_all()
@@ -91,10 +151,16 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
         if result.is_ok() || !Server::needs_restart(&config.data) || inherits_sockets(&config) {
             return result;
         }
-        tracing::warn!(target: "klog::broker", node = config.node_id.get(), event = %"rejoining", "starting again to rejoin the cluster");
+        tracing::warn!(
+            target: "klog::broker",
+            node = config.node_id.get(),
+            event = %"rejoining",
+            "starting again to rejoin the cluster"
+        );
         let registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
         serve(config, registry, &mut signals, ctx.out, &log).await
     });
+
     // Do not wait for long disk work such as compaction. It ends as in a crash, which the next
     // start recovers from.
     runtime.shutdown_background();
@@ -120,6 +186,7 @@ async fn serve(
         // A node that is still waiting for the rest of its cluster must also exit cleanly.
         _ = signals.next() => return Ok(()),
     };
+
     // Warnings about the data directory come before the ready line.
     log.flush_briefly();
     let address = server.address();
@@ -131,9 +198,15 @@ async fn serve(
             .skip(1)
             .map(|(name, address)| (name, address.to_string()))
             .collect_map();
-        out.print_json(&json!({
-            "id": id.get(), "address": address.to_string(), "data": data, "metrics": metrics, "more_listeners": more, "registry": url,
-        }))
+        let ready = Ready {
+            id: id.get(),
+            address: address.to_string(),
+            data: &data,
+            metrics,
+            more_listeners: more,
+            registry: url,
+        };
+        out.print_json(&json!(ready))
     } else {
         let metrics = metrics.map(|metrics| format!(", metrics {metrics}")).unwrap_or_default();
         let more: String = server
@@ -151,6 +224,7 @@ async fn serve(
     if let Err(error) = printed {
         tracing::warn!(target: "klog::broker", "{error}; node {id} is ready on {address}");
     }
+
     // The registry stops first, because its requests in progress need the broker.
     let until_signal = async {
         let signal = async { _ = signals.next().await };
@@ -163,9 +237,12 @@ async fn serve(
     let result = tokio::select! {
         // A signal that arrives together with a fatal error must not turn it into a clean exit.
         biased;
-        reason = server.failed() => Err(anyhow::anyhow!("the node stopped after a fatal error: {reason}")),
+        reason = server.failed() => {
+            Err(anyhow::anyhow!("the node stopped after a fatal error: {reason}"))
+        }
         result = until_signal => result,
     };
+
     let stopped = server.stop().await;
     result?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))

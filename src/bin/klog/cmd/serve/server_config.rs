@@ -9,34 +9,21 @@ use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
 use klog::toolkit::listeners::{
-    HostPort, Listeners, check_standalone, host_of, is_loopback, parse_advertised_address,
-    parse_host_port, parse_listen_address, parse_voters, with_default_host,
+    Listeners, check_standalone, host_of, is_loopback, parse_advertised_address, parse_host_port,
+    parse_listen_address, parse_voters, with_default_host,
 };
 use klog::types::BrokerId;
 
-use super::command::ServeArgs;
-use super::environment::Environment;
-use super::ignored::Ignored;
-use super::{addresses, config_file, image_security, kafka_keys};
+use super::args::ServeArgs;
+use super::flags::{CLIENT_PORT, ClusterFlags, FLAGS, to_advertised};
+use super::{addresses, config_file, kafka_keys};
 use crate::cmd::user::new_password;
+use crate::containers::image::environment::Environment;
+use crate::containers::image::ignored::Ignored;
+use crate::containers::image::{security, server_properties};
 use crate::error::Failure;
 
-/// The long flags that the config file can also set.
-pub const FLAGS: [&str; 7] =
-    ["node-id", "listen", "advertise", "internal-listen", "peers", "data", "http"];
-/// The default port of the client listener.
-pub const CLIENT_PORT: u16 = 9092;
 const SECRET_VARIABLE: &str = "KLOG_CLUSTER_SECRET";
-
-/// The values that decide whether and how the node joins a cluster.
-#[derive(Default)]
-pub struct ClusterFlags {
-    /// Whether the address of the first client listener was set explicitly.
-    pub has_listen: bool,
-    pub internal_listen: Option<String>,
-    pub peers: Option<BTreeMap<BrokerId, String>>,
-    secret: Option<String>,
-}
 
 /// Merges the file, the environment and the flags, in rising precedence. Also returns the warnings
 /// to log.
@@ -48,6 +35,7 @@ pub fn load(
     let mut flags = ClusterFlags::default();
     let mut ignored = Ignored::default();
     let container = args.env.then_some(environment);
+
     if let Some(data) = container.and_then(Environment::default_data) {
         config.data = data;
     }
@@ -60,10 +48,11 @@ pub fn load(
     }
     if let Some(environment) = container {
         let variables = environment.configs(&config.settings)?;
-        config_file::take_variables(variables, &mut ignored.foreign, &mut |name, value| {
+        server_properties::apply_variables(variables, &mut ignored.foreign, &mut |name, value| {
             set_flag(&mut config, &mut flags, name, value)
         })?;
     }
+
     config.settings.extend(klog::cluster::sensitive_node_configs());
     for setting in &args.set {
         set_config(&mut config, &mut flags, setting).map_err(Failure::usage)?;
@@ -84,6 +73,7 @@ pub fn load(
     }
     flags.secret =
         std::env::var(SECRET_VARIABLE).ok().filter(|secret| !secret.is_empty()).or(flags.secret);
+
     if container.is_some() {
         addresses::derive_listeners(&mut config, &flags)?;
     }
@@ -93,13 +83,17 @@ pub fn load(
         addresses::apply_container_defaults(&mut config, &mut flags, &ignored);
     }
     apply_cluster(&mut config, flags)?;
+
     if let Some(environment) = container {
-        ignored.names.extend(image_security::apply(environment, &mut config)?);
+        ignored.names.extend(security::apply(environment, &mut config)?);
         ignored.take_redundant_jaas(&mut config);
     }
     config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
+
     let mut warnings = ignored.into_warnings(&config)?;
-    warnings.extend(environment.unread_warning().filter(|_| container.is_none()));
+    if container.is_none() {
+        warnings.extend(environment.unread_warning());
+    }
     config.fit_to_memory();
     if let Some(name) = &args.first_user {
         let password = Password::new(new_password(name, None)?);
@@ -124,12 +118,13 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
     if flags.peers.is_none() {
         check_standalone(&config.settings, &bound, &advertised)?;
     }
+
     // A single voter lists no other node, but a secret shows that others are expected to join.
     let has_others =
         flags.peers.iter().flatten().any(|(id, _)| *id != config.node_id || flags.secret.is_some());
     // Without `listeners`, the only listener takes its name from `advertised.listeners`.
-    let mut names =
-        bound.clients.iter().chain(advertised.clients.first().filter(|_| bound.clients.is_empty()));
+    let only_advertised = if bound.clients.is_empty() { advertised.clients.first() } else { None };
+    let mut names = bound.clients.iter().chain(only_advertised);
     if let Some((name, _)) = advertised
         .clients
         .iter()
@@ -140,6 +135,7 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
         ))
         .hint(format!("add {name}://HOST:PORT to listeners")));
     }
+
     let invalid = |key: &'static str| move |reason| Failure::usage(format!("{reason} (in {key})"));
     let listen = |name: &str| {
         bound
@@ -165,6 +161,7 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
             })
             .transpose()
     };
+
     if let Some((first, _)) = names.next() {
         config.listener_name = Some(first.clone());
         if config.advertise.is_none() {
@@ -185,8 +182,10 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
             advertise: advertise(name)?,
         });
     }
-    if let Some(address) =
-        bound.controller.as_ref().filter(|_| has_others && flags.internal_listen.is_none())
+
+    if has_others
+        && flags.internal_listen.is_none()
+        && let Some(address) = &bound.controller
     {
         flags.internal_listen =
             Some(parse_listen_address(&with_default_host(address)).map_err(invalid("listeners"))?);
@@ -205,13 +204,16 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
     if flags.internal_listen.is_none() && !flags.peers.as_ref().is_some_and(names_others) {
         return Ok(());
     }
+
     if config.key_requesting_inter_broker_tls().is_some() {
         config
             .settings
             .entry("inter.broker.tls.mode".to_owned())
             .or_insert_with(|| "require".to_owned());
     }
-    flags.peers.iter().try_for_each(|peers| check_voters(config, peers))?;
+    if let Some(peers) = &flags.peers {
+        check_voters(config, peers)?;
+    }
     let internal_listen = flags.internal_listen.ok_or_else(|| {
         let named = if uses_kafka_voters { "controller.quorum.voters" } else { "--peers" };
         Failure::usage(format!(
@@ -227,6 +229,7 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
             ),
         )
     })?;
+
     let alone = || BTreeMap::from([(config.node_id, internal_listen.clone())]);
     let voters = flags.peers.unwrap_or_else(alone);
     if let Some(host) =
@@ -236,6 +239,7 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
         // broker addresses to clients.
         config.listen = format!("{host}:{CLIENT_PORT}");
     }
+
     // As in Kafka, advertise a listener's host name as given, because certificates contain it. A
     // host taken from the internal listener is not advertised by name, because clients may be
     // unable to resolve it.
@@ -245,12 +249,13 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
             && !is_loopback(&advertised.host)
     };
     let more = config.more_listeners.iter_mut().map(|more| (&more.listen, &mut more.advertise));
-    for (listen, advertise) in
-        flags.has_listen.then_some((&config.listen, &mut config.advertise)).into_iter().chain(more)
-    {
-        *advertise =
-            advertise.take().or_else(|| parse_host_port(listen).map(to_advertised).filter(is_name));
+    let first = flags.has_listen.then_some((&config.listen, &mut config.advertise));
+    for (listen, advertise) in first.into_iter().chain(more) {
+        if advertise.is_none() {
+            *advertise = parse_host_port(listen).map(to_advertised).filter(is_name);
+        }
     }
+
     config.cluster = Some(ClusterConfig { internal_listen, voters, secret });
     Ok(())
 }
@@ -338,13 +343,9 @@ fn set_config(
     let Some((flag, parsed)) = kafka_keys::flag_of(key, value, &config.settings) else {
         return Ok(());
     };
-    parsed
-        .and_then(|value| set_flag(config, flags, flag, &value))
-        .map_err(|reason| format!("{reason} ({key} is equivalent to --{flag})"))
-}
-
-pub fn to_advertised(HostPort { host, port }: HostPort) -> Advertised {
-    Advertised { host, port }
+    let explain = |reason: String| format!("{reason} ({key} is equivalent to --{flag})");
+    let value = parsed.map_err(explain)?;
+    set_flag(config, flags, flag, &value).map_err(explain)
 }
 
 #[cfg(test)]

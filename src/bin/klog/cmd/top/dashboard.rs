@@ -7,6 +7,7 @@ use klog::client::TopicInfo;
 use klog::cluster::{NodeStatus, Partitions, Role, Status};
 use klog::toolkit::lag::TotalLag;
 use klog::types::{BrokerId, Offset, OrderBy as _, TopicName, TopicPartition};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cmd::cluster::status::state_of;
@@ -150,6 +151,57 @@ pub struct GroupRow {
     read_per_second: Option<f64>,
 }
 
+/// The snapshot as `--json` prints it.
+#[derive(Serialize)]
+struct DashboardJson<'a> {
+    measured_seconds: Option<f64>,
+    records_per_second: Option<f64>,
+    bytes_per_second: Option<f64>,
+    partitions: usize,
+    under_replicated: usize,
+    offline: usize,
+    nodes: Vec<NodeJson<'a>>,
+    topics: Vec<TopicJson<'a>>,
+    groups: Vec<GroupJson<'a>>,
+    problems: &'a [String],
+}
+
+#[derive(Serialize)]
+struct NodeJson<'a> {
+    id: i32,
+    address: &'a str,
+    state: &'a str,
+    role: Option<String>,
+    leader_of: Option<usize>,
+    in_sync: Option<usize>,
+    replicas: Option<usize>,
+    memory: Option<u64>,
+    disk: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct TopicJson<'a> {
+    name: &'a str,
+    partitions: usize,
+    in_sync: usize,
+    replicas: usize,
+    leaders: Vec<Option<i32>>,
+    records: Option<i64>,
+    records_per_second: Option<f64>,
+    bytes: Option<i64>,
+    bytes_per_second: Option<f64>,
+}
+
+#[derive(Serialize)]
+struct GroupJson<'a> {
+    group: &'a str,
+    state: Option<&'a str>,
+    members: Option<usize>,
+    lag: Option<i64>,
+    uncounted: u64,
+    read_per_second: Option<f64>,
+}
+
 pub const NODE_HEADERS: &[&str] =
     &["node", "state", "role", "leader of", "in sync", "memory", "disk", "address"];
 pub const TOPIC_HEADERS: &[&str] =
@@ -163,6 +215,7 @@ impl Dashboard {
             .map(|before| now.at.saturating_sub(before.at))
             .filter(|measured| !measured.is_zero());
         let seconds = measured.map(|measured| measured.as_secs_f64());
+
         let mut topics: Vec<TopicRow> = now
             .topics
             .values()
@@ -179,6 +232,7 @@ impl Dashboard {
                 .total_cmp(&sort_key(a.records_per_second))
                 .then_with(|| a.name.cmp(&b.name))
         });
+
         let seconds = before
             .map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64())
             .filter(|seconds| *seconds > 0.0);
@@ -199,6 +253,7 @@ impl Dashboard {
         groups.order_by(|a, b| {
             rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name))
         });
+
         let is_complete = |field| {
             before
                 .into_iter()
@@ -206,15 +261,19 @@ impl Dashboard {
                 .flat_map(|sample| sample.topics.values())
                 .all(|topic| topic.is_complete(field))
         };
-        let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second))
-            .filter(|_| is_complete(PartitionSample::end));
+        let records_per_second = if is_complete(PartitionSample::end) {
+            sum(topics.iter().map(|topic| topic.records_per_second))
+        } else {
+            None
+        };
         let has_shrunk = |(name, now): (&TopicName, &TopicSample)| {
             now.has_shrunk(before.and_then(|before| before.topics.get(name)))
         };
         let is_known =
             is_complete(|partition| partition.bytes) && !now.topics.iter().any(has_shrunk);
         let bytes_per_second =
-            sum(topics.iter().map(|topic| topic.bytes_per_second)).filter(|_| is_known);
+            if is_known { sum(topics.iter().map(|topic| topic.bytes_per_second)) } else { None };
+
         let nodes = match &now.local {
             Some(status) => status.nodes.iter().map(NodeRow::from_node).collect(),
             None => now
@@ -257,16 +316,19 @@ impl Dashboard {
 
     /// Returns the output for `--json`.
     pub fn json(&self) -> Value {
-        json!({
-            "measured_seconds": self.measured.map(|measured| measured.as_secs_f64()),
-            "records_per_second": self.records_per_second, "bytes_per_second": self.bytes_per_second,
-            "partitions": self.partitions.all_count, "under_replicated": self.partitions.short_count,
-            "offline": self.partitions.offline_count,
-            "nodes": self.nodes.iter().map(NodeRow::json).collect::<Vec<_>>(),
-            "topics": self.topics.iter().map(TopicRow::json).collect::<Vec<_>>(),
-            "groups": self.groups.iter().map(GroupRow::json).collect::<Vec<_>>(),
-            "problems": self.problems,
-        })
+        let dashboard = DashboardJson {
+            measured_seconds: self.measured.map(|measured| measured.as_secs_f64()),
+            records_per_second: self.records_per_second,
+            bytes_per_second: self.bytes_per_second,
+            partitions: self.partitions.all_count,
+            under_replicated: self.partitions.short_count,
+            offline: self.partitions.offline_count,
+            nodes: self.nodes.iter().map(NodeRow::json).collect(),
+            topics: self.topics.iter().map(TopicRow::json).collect(),
+            groups: self.groups.iter().map(GroupRow::json).collect(),
+            problems: &self.problems,
+        };
+        json!(dashboard)
     }
 }
 
@@ -316,12 +378,18 @@ impl NodeRow {
         ]
     }
 
-    fn json(&self) -> Value {
-        json!({
-            "id": self.id.get(), "address": self.address, "state": self.state, "role": self.role.map(|role| role.to_string()),
-            "leader_of": self.counts.map(|counts| counts.led), "in_sync": self.counts.map(|counts| counts.synced),
-            "replicas": self.counts.map(|counts| counts.all), "memory": self.memory, "disk": self.disk,
-        })
+    fn json(&self) -> NodeJson<'_> {
+        NodeJson {
+            id: self.id.get(),
+            address: &self.address,
+            state: &self.state,
+            role: self.role.map(|role| role.to_string()),
+            leader_of: self.counts.map(|counts| counts.led),
+            in_sync: self.counts.map(|counts| counts.synced),
+            replicas: self.counts.map(|counts| counts.all),
+            memory: self.memory,
+            disk: self.disk,
+        }
     }
 }
 
@@ -340,13 +408,14 @@ impl TopicRow {
                 let earlier = before?.partitions.get(at)?;
                 Some((field(partition)? - field(earlier)?).max(0) as f64 / seconds?)
             });
-            sum(pairs).filter(|_| {
-                now.is_complete(field) && before.is_none_or(|before| before.is_complete(field))
-            })
+            let is_complete =
+                now.is_complete(field) && before.is_none_or(|before| before.is_complete(field));
+            if is_complete { sum(pairs) } else { None }
         };
         let total = |field: fn(&PartitionSample) -> Option<i64>| {
             now.partitions.iter().map(field).try_fold(0, |sum, part| Some(sum + part?))
         };
+
         let partitions = &now.info.partitions;
         TopicRow {
             name: now.info.name.to_string(),
@@ -357,8 +426,11 @@ impl TopicRow {
             records: total(|partition| partition.offsets.map(|(start, end)| (end - start).get())),
             records_per_second: rate_of(PartitionSample::end),
             bytes: total(|partition| partition.bytes),
-            bytes_per_second: rate_of(|partition| partition.bytes)
-                .filter(|_| !now.has_shrunk(before)),
+            bytes_per_second: if now.has_shrunk(before) {
+                None
+            } else {
+                rate_of(|partition| partition.bytes)
+            },
         }
     }
 
@@ -375,13 +447,18 @@ impl TopicRow {
         ]
     }
 
-    fn json(&self) -> Value {
-        json!({
-            "name": self.name, "partitions": self.leaders.len(), "in_sync": self.in_sync.0, "replicas": self.in_sync.1,
-            "leaders": self.leaders.iter().map(|leader| leader.map(BrokerId::get)).collect::<Vec<_>>(),
-            "records": self.records, "records_per_second": self.records_per_second, "bytes": self.bytes,
-            "bytes_per_second": self.bytes_per_second,
-        })
+    fn json(&self) -> TopicJson<'_> {
+        TopicJson {
+            name: &self.name,
+            partitions: self.leaders.len(),
+            in_sync: self.in_sync.0,
+            replicas: self.in_sync.1,
+            leaders: self.leaders.iter().map(|leader| leader.map(BrokerId::get)).collect(),
+            records: self.records,
+            records_per_second: self.records_per_second,
+            bytes: self.bytes,
+            bytes_per_second: self.bytes_per_second,
+        }
     }
 }
 
@@ -415,11 +492,15 @@ impl GroupRow {
         ]
     }
 
-    fn json(&self) -> Value {
-        json!({
-            "group": self.name, "state": self.sample.state, "members": self.sample.members, "lag": self.sample.lag.value(),
-            "uncounted": self.sample.lag.uncounted, "read_per_second": self.read_per_second,
-        })
+    fn json(&self) -> GroupJson<'_> {
+        GroupJson {
+            group: &self.name,
+            state: self.sample.state.as_deref(),
+            members: self.sample.members,
+            lag: self.sample.lag.value(),
+            uncounted: self.sample.lag.uncounted,
+            read_per_second: self.read_per_second,
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The key bindings of `klog top`, and the actions on nodes of a local cluster.
 
 use crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
-use klog::cluster::{Cluster, Home};
+use klog::cluster::{Cluster, ClusterError, Home};
 use klog::types::BrokerId;
 
 use crate::cmd::cluster::current_exe;
@@ -108,43 +108,43 @@ pub async fn run(home: Home, action: NodeAction, id: BrokerId, out: Output) -> S
 async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Failure> {
     let program = current_exe().map_err(|error| error::classify(&error))?;
     if matches!(action, NodeAction::Heal) {
-        return klog::cluster::heal(home, &[]).await.map(drop).map_err(Failure::from);
+        klog::cluster::heal(home, &[]).await?;
+        return Ok(());
     }
+
     let mut cluster = Cluster::open(home).await?;
-    let others: Vec<BrokerId> =
-        cluster.state().ids().into_iter().filter(|other| *other != id).collect();
-    let result = match action {
-        NodeAction::Kill => cluster.kill(id),
-        NodeAction::Pause => match cluster.pause(id) {
-            Ok(()) => match cluster.let_clients_go(id).await {
+    match action {
+        NodeAction::Kill => cluster.kill(id)?,
+        NodeAction::Pause => {
+            cluster.pause(id)?;
+            match cluster.let_clients_go(id).await {
+                Ok(_) => {}
                 // Only Linux can disconnect the clients. The node is paused anyway.
-                Err(klog::cluster::ClusterError::Io { source, .. })
-                    if source.kind() == std::io::ErrorKind::Unsupported =>
-                {
-                    Ok(())
-                }
-                result => result.map(drop),
-            },
-            Err(error) => Err(error),
-        },
-        NodeAction::Resume => cluster.resume(id).await,
-        NodeAction::Stop => cluster.stop(&[id]).await.map(drop),
-        NodeAction::Start => match cluster
-            .settle()
-            .await
-            .and_then(|()| cluster.state().node(id).map(|node| node.alive().is_some()))
-        {
-            Ok(false) => cluster.start(&[id], &program).await.map(drop),
-            Ok(true) => Ok(()),
-            Err(error) => Err(error),
-        },
-        NodeAction::Isolate => match cluster.cut(&[id], &others) {
-            Ok(()) => cluster.tell_faults().await,
-            Err(error) => Err(error),
-        },
+                Err(ClusterError::Io { source, .. })
+                    if source.kind() == std::io::ErrorKind::Unsupported => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        NodeAction::Resume => cluster.resume(id).await?,
+        NodeAction::Stop => {
+            cluster.stop(&[id]).await?;
+        }
+        NodeAction::Start => {
+            cluster.settle().await?;
+            let is_alive = cluster.state().node(id)?.alive().is_some();
+            if !is_alive {
+                cluster.start(&[id], &program).await?;
+            }
+        }
+        NodeAction::Isolate => {
+            let others: Vec<BrokerId> =
+                cluster.state().ids().into_iter().filter(|other| *other != id).collect();
+            cluster.cut(&[id], &others)?;
+            cluster.tell_faults().await?;
+        }
         NodeAction::Heal => unreachable!("handled above, without the cluster's lock"),
-    };
-    result.map_err(Failure::from)
+    }
+    Ok(())
 }
 
 #[cfg(test)]

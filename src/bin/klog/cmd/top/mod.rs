@@ -105,10 +105,10 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let filter = topic_filter(&args)?;
     let selector = TopicSelector::new(&args.topic, args.regex)?;
-    let session = Session::open_parallel(session::config_with(
-        ctx,
-        session::CommandProperties { defaults: SHORT_TIMEOUTS, required: &[] },
-    )?)?;
+
+    let properties = session::CommandProperties { defaults: SHORT_TIMEOUTS, required: &[] };
+    let config = session::config_with(ctx, properties)?;
+    let session = Session::open_parallel(config)?;
     let can_draw =
         io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
     let live = !out.json && !args.once && can_draw;
@@ -119,6 +119,7 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
     } else {
         selector.find(&session, filter.internal)?.1
     };
+
     let client = session.client.clone();
     let sampler = Sampler {
         home: find_local_cluster(&client),
@@ -127,9 +128,10 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
         started: Instant::now(),
         groups: Default::default(),
     };
-    let result = match live {
-        true => session.block_on(watch(sampler, interval, out)),
-        false => session.block_on(snapshot(sampler, interval, missing, out)),
+    let result = if live {
+        session.block_on(watch(sampler, interval, out))
+    } else {
+        session.block_on(snapshot(sampler, interval, missing, out))
     };
     // Do not wait for requests in flight.
     session.shutdown_background();
@@ -179,12 +181,14 @@ async fn snapshot(
         samples = sampled => samples,
         () = shutdown.wait() => return Err(SilentExit(FAILED).into()),
     };
+
     let mut dashboard = Dashboard::new(Some(&before), &now);
     if dashboard.problems.is_empty() {
         // Rates depend on both samples.
         dashboard.problems = before.problems;
     }
     dashboard.problems.extend(missing.into_iter().map(|missing| missing.failure.message));
+
     if out.json {
         out.print_json(&dashboard.json())?;
     } else {
@@ -200,7 +204,9 @@ async fn snapshot(
             GROUP_HEADERS,
             &dashboard.groups.iter().map(GroupRow::cells).collect::<Vec<_>>(),
         )?;
-        dashboard.problems.iter().for_each(|problem| out.warn(problem));
+        for problem in &dashboard.problems {
+            out.warn(problem);
+        }
     }
     if dashboard.problems.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }
@@ -210,18 +216,25 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
     let home = sampler.home.clone();
     let mut ui = UiState { has_node_actions: home.is_some(), ..UiState::default() };
     let mut screen = Screen::open()?;
+
     let (events_sender, mut events) = mpsc::channel(16);
     // This thread ends with the process, or when the terminal closes.
     std::thread::Builder::new().spawn(move || {
-        while event::read().is_ok_and(|event| events_sender.blocking_send(event).is_ok()) {}
+        while let Ok(event) = event::read() {
+            if events_sender.blocking_send(event).is_err() {
+                break;
+            }
+        }
     })?;
+
     let (samples_sender, mut samples) = mpsc::channel(1);
     let mut tasks = JoinSet::new();
     tasks.spawn(
         async move {
             loop {
                 let started = Instant::now();
-                if samples_sender.send(sampler.sample().await).await.is_err() {
+                let sample = sampler.sample().await;
+                if samples_sender.send(sample).await.is_err() {
                     return None;
                 }
                 tokio::time::sleep(interval.saturating_sub(started.elapsed())).await;
@@ -229,6 +242,7 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
         }
         .boxed(),
     );
+
     let mut before = None::<Sample>;
     let mut dashboard = Dashboard::default();
     loop {
@@ -240,7 +254,8 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
                 if ui.view.handle(&event, ui.has_node_actions) {
                     continue;
                 }
-                let node = ui.selected.and_then(|index| dashboard.nodes.get(index)).map(|node| node.id);
+                let selected = ui.selected.and_then(|index| dashboard.nodes.get(index));
+                let node = selected.map(|node| node.id);
                 match keys::action_for(&event) {
                     Some(Action::Quit) => return Ok(()),
                     Some(Action::Suspend) => {
@@ -248,28 +263,36 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
                         signals::send_to_foreground(Signal::SIGTSTP);
                         screen = Screen::open()?;
                     }
-                    Some(Action::Up) => ui.selected = Some(ui.selected.map_or(0, |index| index.saturating_sub(1))),
+                    Some(Action::Up) => {
+                        ui.selected = Some(ui.selected.map_or(0, |index| index.saturating_sub(1)));
+                    }
                     Some(Action::Down) => {
                         let last = dashboard.nodes.len().saturating_sub(1);
                         ui.selected = Some(ui.selected.map_or(0, |index| last.min(index + 1)));
                     }
                     Some(Action::Select(number)) => {
-                        ui.selected = dashboard.nodes.iter().position(|node| node.id.get() == number).or(ui.selected);
+                        let index = dashboard.nodes.iter().position(|node| node.id.get() == number);
+                        ui.selected = index.or(ui.selected);
                     }
                     Some(Action::Node(action)) => match (&home, node) {
                         (Some(home), Some(id)) => {
                             ui.message = action.progress_message(id);
-                            let home = home.clone();
-                            tasks.spawn(async move { Some(keys::run(home, action, id, out).await) }.boxed());
+                            let running = keys::run(home.clone(), action, id, out);
+                            tasks.spawn(running.map(Some).boxed());
                         }
-                        (Some(_), None) => ui.message = "no node selected: press ↑, ↓ or a node number".to_owned(),
+                        (Some(_), None) => {
+                            ui.message = "no node selected: press ↑, ↓ or a node number".to_owned();
+                        }
                         (None, _) => ui.message = "node actions require a local cluster".to_owned(),
                     },
                     None => (),
                 }
             }
             sample = samples.recv() => {
-                let Some(sample) = sample else { return Err(Failure::failed("failed", "cluster polling stopped unexpectedly").into()) };
+                let Some(sample) = sample else {
+                    let message = "cluster polling stopped unexpectedly";
+                    return Err(Failure::failed("failed", message).into());
+                };
                 dashboard = Dashboard::new(before.as_ref(), &sample);
                 before = Some(sample);
             }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use klog::client::{
     Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, Isolation,
-    TopicInfo, Topics, concurrently,
+    PartitionInfo, TopicInfo, Topics, concurrently,
 };
 use klog::cluster::{Cluster, Home, NodeState, Status};
 use klog::toolkit::groups::GroupState;
@@ -15,7 +15,7 @@ use klog::toolkit::offsets::Watermarks;
 use klog::types::{BrokerId, CollectMap as _, TopicPartition};
 use regex::Regex;
 
-use super::dashboard::{GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample};
+use super::dashboard::{GroupSample, PartitionSample, Sample, TopicSample};
 
 /// Selects the topics to sample.
 #[derive(Debug, Default)]
@@ -82,6 +82,7 @@ impl Sampler {
             }
             Err(error) => sample.problems.push(format!("groups: {error}")),
         }
+
         let admin = self.client.admin();
         sample.groups_at = self.started.elapsed();
         let found =
@@ -97,6 +98,7 @@ impl Sampler {
                 .find_map(|(_, description)| description.problem.as_ref().filter(is_reportable))
                 .map(|error| format!("lag: {error}")),
         );
+
         match lags(&self.client, found).await {
             Ok(groups) => sample.groups = groups,
             Err(error) => sample.problems.push(format!("lag: {error}")),
@@ -121,12 +123,16 @@ async fn sample_brokers(
             );
         }
     };
+
     // Without a quorum, the metadata cannot change and still lists stopped nodes as leaders and in
     // sync.
     for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-        partition.leader.take_if(|leader| stopped.contains(leader));
+        if partition.leader.is_some_and(|leader| stopped.contains(&leader)) {
+            partition.leader = None;
+        }
         partition.in_sync = partition.synced().filter(|id| !stopped.contains(id)).collect();
     }
+
     let mut sample = Sample {
         at: started.elapsed(),
         controller: cluster.controller,
@@ -138,17 +144,9 @@ async fn sample_brokers(
         ..Sample::default()
     };
     for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
-        sample.partitions.all_count += 1;
-        sample.partitions.short_count +=
-            usize::from(partition.in_sync.len() < partition.replicas.len());
-        sample.partitions.offline_count += usize::from(partition.is_leaderless());
-        let mut counts = |id: BrokerId, count: fn(&mut ReplicaCounts)| {
-            count(sample.counts.entry(id).or_default())
-        };
-        partition.leader.iter().for_each(|id| counts(*id, |counts| counts.led += 1));
-        partition.in_sync.iter().for_each(|id| counts(*id, |counts| counts.synced += 1));
-        partition.replicas.iter().for_each(|id| counts(*id, |counts| counts.all += 1));
+        count_partition(&mut sample, partition);
     }
+
     let topics: Vec<&TopicInfo> =
         cluster.topics.values().filter(|topic| filter.matches(topic)).collect();
     // A request for a leaderless partition would be retried until it times out.
@@ -163,18 +161,26 @@ async fn sample_brokers(
         Watermarks::fetch(&admin, &led, Isolation::ReadUncommitted),
         sizes(&admin, &topics)
     );
+
     let mut problems = Vec::new();
-    let ends = ends.unwrap_or_else(|error| {
-        problems.push(format!("offsets: {error}"));
-        Watermarks::default()
-    });
+    let ends = match ends {
+        Ok(ends) => ends,
+        Err(error) => {
+            problems.push(format!("offsets: {error}"));
+            Watermarks::default()
+        }
+    };
     problems.extend(ends.failed.first().map(|(_, error)| format!("offsets: {error}")));
-    let sizes = sizes.unwrap_or_else(|error| {
-        problems.push(format!("sizes: {error}"));
-        BTreeMap::new()
-    });
+    let sizes = match sizes {
+        Ok(sizes) => sizes,
+        Err(error) => {
+            problems.push(format!("sizes: {error}"));
+            BTreeMap::new()
+        }
+    };
+
     for topic in topics {
-        let partition_sample = |partition: &klog::client::PartitionInfo| {
+        let partition_sample = |partition: &PartitionInfo| {
             let tp = topic.tp(partition);
             PartitionSample { offsets: ends.of(&tp), bytes: sizes.get(&tp).copied() }
         };
@@ -182,6 +188,23 @@ async fn sample_brokers(
         sample.topics.insert(topic.name.clone(), TopicSample { info: topic.clone(), partitions });
     }
     (sample, problems)
+}
+
+/// Adds a partition to the totals of the cluster and of its brokers.
+fn count_partition(sample: &mut Sample, partition: &PartitionInfo) {
+    sample.partitions.all_count += 1;
+    sample.partitions.short_count +=
+        usize::from(partition.in_sync.len() < partition.replicas.len());
+    sample.partitions.offline_count += usize::from(partition.is_leaderless());
+    if let Some(leader) = partition.leader {
+        sample.counts.entry(leader).or_default().led += 1;
+    }
+    for id in &partition.in_sync {
+        sample.counts.entry(*id).or_default().synced += 1;
+    }
+    for id in &partition.replicas {
+        sample.counts.entry(*id).or_default().all += 1;
+    }
 }
 
 /// Returns the size of each partition on its leader, in bytes.
@@ -249,6 +272,7 @@ async fn lags(
         .cloned()
         .collect();
     let lags = LagSnapshot::fetch(&client.admin(), &client.cluster(), &tps).await?;
+
     let to_sample = |description: &GroupDescription| {
         let counted = description.committed.iter().filter(|(tp, _)| lags.end(tp, None).is_some());
         let members = description.info.as_ref().map_or(&[][..], |info| &info.members[..]);

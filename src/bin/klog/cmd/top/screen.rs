@@ -60,9 +60,11 @@ impl Screen {
     /// Draws the dashboard. Only changed lines are written.
     pub fn draw(&mut self, dashboard: &Dashboard, ui: &UiState) -> io::Result<()> {
         let size = terminal::size()?;
-        if std::mem::replace(&mut self.size, size) != size {
+        if self.size != size {
+            self.size = size;
             self.shown.clear();
         }
+
         let lines = render(dashboard, ui, usize::from(size.0), usize::from(size.1));
         let mut changes = Vec::new();
         for ((text, style), row) in lines.iter().zip(0..) {
@@ -97,9 +99,10 @@ fn restore_terminal() {
 
 /// Returns exactly `height` lines of at most `width` cells.
 fn render(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> Vec<Line> {
-    let mut lines = match ui.view.shows_help {
-        true => HELP.lines().map(|line| (line.to_owned(), Style::new())).collect(),
-        false => dashboard_lines(dashboard, ui, width, height),
+    let mut lines = if ui.view.shows_help {
+        HELP.lines().map(|line| (line.to_owned(), Style::new())).collect()
+    } else {
+        dashboard_lines(dashboard, ui, width, height)
     };
     lines.resize(height, Line::default());
     lines.into_iter().map(|(text, style)| (take_cells(&mut text.chars(), width), style)).collect()
@@ -139,6 +142,7 @@ fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: us
         rows.collect(),
         &Scroll::default(),
     ));
+
     let rows = dashboard
         .topics
         .iter()
@@ -151,6 +155,7 @@ fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: us
         rows.collect(),
         &view.topics,
     ));
+
     let lag_style = |lag: TotalLag| {
         if lag.is_partial || lag.counted > Some(0) { plain.dark_yellow() } else { plain }
     };
@@ -205,6 +210,7 @@ fn table(
         .map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style))
         .collect();
     let more_count = all_count - rows.len();
+
     let column_width = |(index, header): (usize, &&str)| {
         rows.iter()
             .filter_map(|(cells, _)| cells.get(index))
@@ -220,13 +226,17 @@ fn table(
         };
         cells.iter().zip(&widths).map(padded).collect()
     };
+
     let mut lines = vec![(
         join(&headers.iter().map(|header| header.to_uppercase()).collect::<Vec<_>>()),
         header_style,
     )];
     lines.extend(rows.iter().map(|(cells, style)| (join(cells), *style)));
     lines.resize(height, Line::default());
-    if let Some(last) = lines.last_mut().filter(|_| more_count > 0 && space > 0) {
+    if more_count > 0
+        && space > 0
+        && let Some(last) = lines.last_mut()
+    {
         let text = match window.start {
             0 => format!("… and {more_count} more"),
             above => format!("… {above} above, {} below", more_count - above),
@@ -249,8 +259,9 @@ fn fit_columns(ideal: &[usize], space: usize) -> Vec<usize> {
     for (index, width) in others.iter().enumerate() {
         remaining = remaining.saturating_sub(SPACING);
         if *width > remaining {
-            widths
-                .extend((index + 1 == others.len() && remaining >= LAST_MIN).then_some(remaining));
+            if index + 1 == others.len() && remaining >= LAST_MIN {
+                widths.push(remaining);
+            }
             break;
         }
         widths.push(*width);
@@ -272,11 +283,15 @@ fn elide(text: &str, width: usize) -> String {
 /// Returns the first characters that fit into `space` terminal cells.
 fn take_cells(characters: &mut dyn Iterator<Item = char>, space: usize) -> String {
     let mut used = 0;
-    let fits = |character: &char| {
+    let mut taken = String::new();
+    for character in characters {
         used += character.encode_utf8(&mut [0; 4]).width();
-        used <= space
-    };
-    characters.take_while(fits).collect()
+        if used > space {
+            break;
+        }
+        taken.push(character);
+    }
+    taken
 }
 
 #[cfg(test)]

@@ -79,12 +79,15 @@ impl View {
             }
             _ => return false,
         };
+
         let Scroll { first, page_len } =
             if self.focus == Focus::Groups { &self.groups } else { &self.topics };
         match code {
             _ if self.shows_help => self.shows_help = false,
             KeyCode::Char(letter) if self.is_editing_filter => self.filter.push(letter),
-            KeyCode::Backspace if self.is_editing_filter => _ = self.filter.pop(),
+            KeyCode::Backspace if self.is_editing_filter => {
+                self.filter.pop();
+            }
             KeyCode::Enter => self.is_editing_filter = false,
             KeyCode::Esc | KeyCode::Char('/') => {
                 *self = View {

@@ -1,7 +1,9 @@
 //! `klog cluster run --hold`: describes a temporary cluster as JSON, and keeps it for the test
 //! fixture that started this process.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Read as _};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use klog::client::StoreSource;
@@ -10,7 +12,8 @@ use klog::cluster::{
     ShutdownSignals, Watch,
 };
 use klog::toolkit::properties;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 use tokio::sync::mpsc;
 
 use crate::output::Output;
@@ -20,6 +23,26 @@ use crate::process::signals;
 /// as unset.
 const CLEARED_VARIABLES: [&str; 3] =
     ["KLOG_SASL_PASSWORD", "KLOG_SCHEMA_REGISTRY_URL", "KLOG_SCHEMA_REGISTRY_USER_INFO"];
+
+/// What a test fixture needs to connect to the cluster.
+#[derive(Serialize)]
+struct Details {
+    brokers: String,
+    directory: String,
+    security_protocol: &'static str,
+    ca_file: Option<PathBuf>,
+    sasl_mechanism: Option<String>,
+    username: Option<String>,
+    password: Option<String>,
+    registry_url: Option<String>,
+    token_url: Option<String>,
+    java_properties: BTreeMap<String, String>,
+    librdkafka_properties: BTreeMap<String, String>,
+    /// The variables for applications.
+    env: BTreeMap<&'static str, String>,
+    /// The variables for klog's own commands.
+    cli_env: BTreeMap<&'static str, String>,
+}
 
 /// Prints the cluster's details and waits until it is released or a signal arrives.
 pub async fn hold(
@@ -31,7 +54,8 @@ pub async fn hold(
 ) -> anyhow::Result<CommandOutcome> {
     let mut watch = Watch::new(home, state);
     let mut released = watch_owner()?;
-    out.print_json(&details(home, state)?)?;
+    let details = details(home, state)?;
+    out.print_json(&json!(details))?;
     let mut died = Vec::new();
     loop {
         let (changes, code) = tokio::select! {
@@ -40,7 +64,9 @@ pub async fn hold(
             signal = shutdown.next() => {
                 // Ctrl-C also reached the test process, which may need the cluster in its debugger
                 // or its teardown.
-                let is_for_owner = signal == ShutdownSignal::Interrupt && !io::stdin().is_terminal() && signals::take_ctrl_c();
+                let may_be_ctrl_c =
+                    signal == ShutdownSignal::Interrupt && !io::stdin().is_terminal();
+                let is_for_owner = if may_be_ctrl_c { signals::take_ctrl_c() } else { false };
                 (Vec::new(), (!is_for_owner).then_some(signal.code()))
             }
         };
@@ -78,51 +104,54 @@ fn watch_owner() -> io::Result<mpsc::Receiver<()>> {
     Ok(released)
 }
 
-fn details(home: &Home, state: &ClusterState) -> io::Result<Value> {
+fn details(home: &Home, state: &ClusterState) -> io::Result<Details> {
     let options = state.options();
     let security = state.security();
-    let mut java =
-        json!({ "bootstrap.servers": state.brokers(), "security.protocol": options.protocol() });
+    let mut java = BTreeMap::from([
+        ("bootstrap.servers".to_owned(), state.brokers()),
+        ("security.protocol".to_owned(), options.protocol().to_owned()),
+    ]);
     let mut librdkafka = java.clone();
     if let Some([java_file, librdkafka_file]) = state.client_files() {
         for property in properties::read(java_file)? {
-            java[property.key] = property.value.into();
+            java.insert(property.key, property.value);
         }
         // librdkafka's format has no escapes.
-        for (key, value) in std::fs::read_to_string(librdkafka_file)?
-            .lines()
-            .filter_map(|line| line.split_once('='))
-        {
-            librdkafka[key] = value.into();
+        let text = std::fs::read_to_string(librdkafka_file)?;
+        for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
+            librdkafka.insert(key.to_owned(), value.to_owned());
         }
     }
-    let mut env = json!({});
+
+    let directory = home.folder().to_string_lossy().into_owned();
+    let mut env = BTreeMap::new();
     for (name, value) in home.variables(state) {
-        env[name] = value.to_string_lossy().into();
+        env.insert(name, value.to_string_lossy().into_owned());
     }
     let mut cli_env = env.clone();
     for name in CLEARED_VARIABLES {
-        cli_env[name] = "".into();
+        cli_env.insert(name, String::new());
     }
     // Hides the user's profiles.
-    cli_env["XDG_CONFIG_HOME"] = home.folder().to_string_lossy().into();
+    cli_env.insert("XDG_CONFIG_HOME", directory.clone());
+
     let ca_file = match &security.trusted.source {
-        Some(StoreSource::File(path)) => Some(path),
+        Some(StoreSource::File(path)) => Some(PathBuf::from(path)),
         Some(StoreSource::Text(_)) | None => None,
     };
-    Ok(json!({
-        "brokers": state.brokers(),
-        "directory": home.folder().to_string_lossy(),
-        "security_protocol": options.protocol(),
-        "ca_file": ca_file,
-        "sasl_mechanism": options.sasl,
-        "username": security.login.then_some(&security.username),
-        "password": security.login.then_some(security.password.reveal()),
-        "registry_url": home.service_url(Service::Registry),
-        "token_url": home.service_url(Service::Issuer),
-        "java_properties": java,
-        "librdkafka_properties": librdkafka,
-        "env": env,
-        "cli_env": cli_env,
-    }))
+    Ok(Details {
+        brokers: state.brokers(),
+        directory,
+        security_protocol: options.protocol(),
+        ca_file,
+        sasl_mechanism: options.sasl.clone(),
+        username: security.login.then(|| security.username.clone()),
+        password: security.login.then(|| security.password.reveal().to_owned()),
+        registry_url: home.service_url(Service::Registry),
+        token_url: home.service_url(Service::Issuer),
+        java_properties: java,
+        librdkafka_properties: librdkafka,
+        env,
+        cli_env,
+    })
 }

@@ -45,6 +45,7 @@ pub fn script_of(service: &Service) -> Script {
             .skip_while(|word| program_name(word) == "rpk");
         main = std::iter::once("rpk").chain(words).map(str::to_owned).collect();
     }
+
     let mut command_lines = vec![main];
     command_lines.extend_from_slice(&service.hooks);
     // Some projects create their topics in the health check, so that applications wait for them.
@@ -66,6 +67,7 @@ pub fn role_of(service: &Service, script: &Script) -> Role {
     };
     let runs_server = service.entrypoint.is_empty() && service.command.is_empty()
         || script.commands.iter().flatten().any(is_start_script);
+
     if service.image_name().contains("zookeeper") && service.command.is_empty()
         || calls("zookeeper-server-start")
     {

@@ -8,6 +8,7 @@
 
 mod broker;
 mod listeners;
+mod location;
 mod nodes;
 mod program_config;
 mod project;
@@ -19,37 +20,31 @@ mod services;
 mod setup;
 mod shell;
 mod summary;
+mod translation;
 mod variables;
 mod yaml;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use klog::cluster::{self, ComposeProject, Description, Environment, OptionChange, PortChoice};
+use klog::cluster::{self, ComposeProject, Description, Environment, OptionChange};
 
-use super::services::Target;
 use crate::error::Failure;
 use crate::output::Output;
 use broker::Broker;
+use location::{error_at, location};
 pub use project::{Project, is_compose_file};
 use redpanda::BuiltinRegistry;
 use role::Role;
 use script::Script;
-use service::{HostPort, Service};
+use service::Service;
 use setup::{Contribution, Setup};
-use summary::Row;
-pub use summary::{Summary, check_owner};
+pub use summary::{ServiceRow, Summary, check_owner};
+pub use translation::Flags;
+use translation::{Active, Translation};
 
 /// How many topics a row of the table names.
 const NAMES_SHOWN_MAX: usize = 8;
-
-/// The flags that take precedence over the project.
-pub struct Flags<'a> {
-    pub port: Option<PortChoice>,
-    pub changes: &'a [OptionChange],
-    /// Returns the host of an earlier `--expose`, given the project's name.
-    pub saved_expose: &'a dyn Fn(&str) -> Option<String>,
-}
 
 /// Reads the project of `first` and the files that override it, and prints its warnings.
 pub fn load(
@@ -60,6 +55,7 @@ pub fn load(
 ) -> Result<(Description, Environment, Summary), Failure> {
     let project = Project::read(first, overrides)?;
     let services = project.services()?;
+
     let by_flag = flags.changes.iter().rev().find_map(|change| {
         if let OptionChange::Expose(host) = change { Some(host.clone()) } else { None }
     });
@@ -72,6 +68,7 @@ pub fn load(
         ports: Vec::new(),
         changes: Vec::new(),
     };
+
     let active = translation.recognize(&services);
     let (brokers, builtin_registries) = translation.read_brokers(&active)?;
     if brokers.is_empty() {
@@ -88,8 +85,8 @@ pub fn load(
     translation.add_skipped(&active, &brokers);
 
     let Translation { mut setup, mut rows, ports, changes: services_changes, .. } = translation;
-    if let Some(error) =
-        setup.acl_error.take().filter(|_| brokers.iter().any(Broker::has_authorizer))
+    if let Some(error) = setup.acl_error
+        && brokers.iter().any(Broker::has_authorizer)
     {
         return Err(error);
     }
@@ -104,6 +101,7 @@ pub fn load(
             first.display()
         )));
     }
+
     let nodes_count = i16::try_from(brokers.len()).unwrap_or(i16::MAX);
     for topic in setup.topics.iter_mut().filter(|topic| topic.replicas > Some(nodes_count)) {
         setup.warnings.insert(format!(
@@ -112,14 +110,20 @@ pub fn load(
         ));
         topic.replicas = Some(nodes_count);
     }
-    setup.warnings.iter().for_each(|warning| out.warn(warning));
+    for warning in &setup.warnings {
+        out.warn(warning);
+    }
+
     description.name = Some(project.name);
     description.topics = setup.topics;
     rows.sort_by_key(|row| services.iter().position(|service| service.name == row.service));
     let summary =
         Summary { rows, ports, directory: project.directory, is_secured: saved.is_secured };
+
     // Without security, nobody could authenticate as these users.
-    setup.users.retain(|_, _| saved.is_secured);
+    if !saved.is_secured {
+        setup.users.clear();
+    }
     let mut changes = Vec::from(
         [cluster::Service::Registry, cluster::Service::Console].map(OptionChange::Without),
     );
@@ -130,64 +134,7 @@ pub fn load(
 /// A Redpanda broker and its schema registry.
 type ServiceRegistry<'s> = (&'s Service, BuiltinRegistry);
 
-/// A service that Compose would start.
-struct Active<'a> {
-    service: &'a Service,
-    role: Role,
-    script: Script,
-}
-
-struct Translation<'a> {
-    flags: &'a Flags<'a>,
-    /// The host at which containers reach the cluster.
-    expose: Option<String>,
-    setup: Setup,
-    rows: Vec<Row>,
-    ports: Vec<(HostPort, String)>,
-    /// The registry and the console.
-    changes: Vec<OptionChange>,
-}
-
 impl Translation<'_> {
-    fn add_row(
-        &mut self,
-        service: &Service,
-        action: &'static str,
-        target: Option<(Target, String)>,
-        detail: impl Into<String>,
-    ) {
-        self.rows.push(Row {
-            service: service.name.clone(),
-            action,
-            target,
-            detail: detail.into(),
-        });
-    }
-
-    /// Reports the mistakes in a service that klog uses.
-    fn require(&mut self, service: &Service) -> Result<(), Failure> {
-        for name in &service.unset {
-            self.setup.warnings.insert(format!(
-                "the variable {name} is not set, so it is empty in service '{}'",
-                service.name
-            ));
-        }
-        service.error.clone().map_or(Ok(()), Err)
-    }
-
-    /// Returns the number of a host port, or 0 for any free one.
-    fn reserve(&mut self, port: Option<&HostPort>, service: &Service) -> Result<u16, Failure> {
-        let Some(port) = port.filter(|port| port.number != 0) else { return Ok(0) };
-        if let Some((_, other)) = self.ports.iter().find(|(taken, _)| taken.number == port.number) {
-            return Err(service.error_at(
-                &port.location,
-                &format!("port {} is already published by service '{other}'", port.number),
-            ));
-        }
-        self.ports.push((port.clone(), service.name.clone()));
-        Ok(port.number)
-    }
-
     fn recognize<'s>(&mut self, services: &'s [Service]) -> Vec<Active<'s>> {
         let mut active = Vec::new();
         for service in services {
@@ -201,10 +148,11 @@ impl Translation<'_> {
         // Applications may share a broker's `env_file`, so variables count only if no image is
         // known.
         if active.iter().all(|each| each.role != Role::Broker) {
-            let is_broker = |each: &&mut Active| {
-                each.role == Role::Other && role::has_broker_variables(each.service)
-            };
-            active.iter_mut().filter(is_broker).for_each(|each| each.role = Role::Broker);
+            for each in &mut active {
+                if each.role == Role::Other && role::has_broker_variables(each.service) {
+                    each.role = Role::Broker;
+                }
+            }
         }
         active
     }
@@ -236,6 +184,7 @@ impl Translation<'_> {
         for each in active.iter().filter(|each| matches!(each.role, Role::Broker | Role::Tool)) {
             self.setup.warn_unapplied(each.service, &scripts);
         }
+
         let mut brokers = Vec::new();
         let mut registries = Vec::new();
         let mut ignored = BTreeSet::<String>::new();
@@ -244,23 +193,25 @@ impl Translation<'_> {
             let mut translated = None;
             if role::is_redpanda(service) {
                 let redpanda = redpanda::read(service, script, &mut self.setup)?;
-                if let Some(other) =
-                    (!redpanda.has_seeds).then(|| founder.replace(&service.name)).flatten()
-                {
-                    let reason = format!(
-                        "it has no --seeds, so it forms another cluster than service '{other}'"
-                    );
-                    return Err(service
-                        .error_at(&service.command_location, &reason)
-                        .hint(nodes::SEVERAL_CLUSTERS));
+                if !redpanda.has_seeds {
+                    if let Some(other) = founder {
+                        let reason = format!(
+                            "it has no --seeds, so it forms another cluster than service '{other}'"
+                        );
+                        return Err(service
+                            .error_at(&service.command_location, &reason)
+                            .hint(nodes::SEVERAL_CLUSTERS));
+                    }
+                    founder = Some(&service.name);
                 }
                 registries.extend(redpanda.registry.map(|registry| (service, registry)));
                 ignored.extend(redpanda.ignored);
                 translated = Some(redpanda.service);
             }
-            let Some(broker) =
-                Broker::read(translated.as_ref().unwrap_or(service), script, &mut self.setup)?
-            else {
+
+            let broker =
+                Broker::read(translated.as_ref().unwrap_or(service), script, &mut self.setup)?;
+            let Some(broker) = broker else {
                 self.add_row(
                     service,
                     "skipped",
@@ -280,6 +231,7 @@ impl Translation<'_> {
             );
             brokers.push(broker);
         }
+
         if !ignored.is_empty() {
             self.setup.warnings.insert(format!(
                 "these configs have no effect in klog: {}",
@@ -317,6 +269,7 @@ impl Translation<'_> {
             };
             self.add_row(service, "skipped", None, detail);
         }
+
         if !clients.is_empty() && self.expose.is_none() {
             self.setup.warnings.insert(format!(
                 "containers cannot reach klog by a broker's service name: {}. Add --expose HOST \
@@ -340,27 +293,25 @@ fn describe_init(
     };
     let created: Vec<String> =
         list("topics", topics).into_iter().chain(list("users", users)).collect();
-    match (created.is_empty(), *is_incomplete) {
-        (true, false) => None,
-        (true, true) => Some(("skipped", "klog cannot apply its script".to_owned())),
-        (false, false) => Some(("replaced", format!("klog creates {}", created.join(" and ")))),
-        (false, true) => Some((
-            "replaced",
-            format!("klog creates {}, and skips part of its script", created.join(" and ")),
-        )),
+    if created.is_empty() {
+        return is_incomplete.then(|| ("skipped", "klog cannot apply its script".to_owned()));
     }
+    let skipped = if *is_incomplete { ", and skips part of its script" } else { "" };
+    Some(("replaced", format!("klog creates {}{skipped}", created.join(" and "))))
 }
 
 fn no_broker(location: &str, services: &[Service], active: &[Active]) -> Failure {
     let failure = error_at(location, "no service runs a Kafka broker");
     let is_broker =
         |service: &Service| role::role_of(service, &role::script_of(service)) == Role::Broker;
-    let inactive = services.iter().find_map(|service| {
-        Some((service, service.inactive.as_ref().filter(|_| is_broker(service))?))
-    });
-    if let Some((service, reason)) = inactive {
-        return failure.hint(format!("service '{}' is skipped: {reason}", service.name));
+    for service in services {
+        if let Some(reason) = &service.inactive
+            && is_broker(service)
+        {
+            return failure.hint(format!("service '{}' is skipped: {reason}", service.name));
+        }
     }
+
     // A variable without a value may hide the image.
     let hidden = active
         .iter()
@@ -371,16 +322,4 @@ fn no_broker(location: &str, services: &[Service], active: &[Active]) -> Failure
             "klog knows the broker images of Apache, Confluent, Bitnami, wurstmeister and Redpanda",
         )
     })
-}
-
-fn planned_address(host: &str, port: u16) -> String {
-    if port == 0 { format!("{host}:auto") } else { format!("{host}:{port}") }
-}
-
-fn location(path: &Path, line: usize) -> String {
-    format!("{}, line {line}", path.display())
-}
-
-fn error_at(location: &str, reason: &str) -> Failure {
-    Failure::usage(format!("{location}: {reason}"))
 }

@@ -1,7 +1,6 @@
-//! The arguments and help of `klog serve`.
+//! The arguments of `klog serve`.
 
 use crate::cmd::schema::serve::EmbeddedRegistryArgs;
-use crate::command::Subcommand;
 
 /// The flags that can also be set in the config file stay strings, so that one parser handles both
 /// sources.
@@ -81,48 +80,4 @@ pub struct ServeArgs {
 pub enum LogFormat {
     Text,
     Json,
-}
-
-pub fn command() -> Subcommand {
-    Subcommand::new("serve", "Run a broker", super::run)
-        .details(
-            "With no flags, the broker listens on 127.0.0.1:9092 and stores data in ./klog-data. \
-             It prints one line with its address to stdout when it is ready. SIGTERM or Ctrl-C \
-             shuts it down gracefully.\n\nKafka's node.id, listeners, advertised.listeners and \
-             log.dirs configs also work; flags override them. 'listeners' can define several \
-             listeners, each with its own security protocol (listener.security.protocol.map) and \
-             advertised address. --listen and --advertise apply to the first. Clients receive the \
-             broker addresses for the listener that they connected to.\n\n\
-             A node in a cluster needs --internal-listen, --peers and the cluster secret. Set the \
-             secret in KLOG_CLUSTER_SECRET or as 'secret:' in the config file.\n\n\
-             A listen address of the form fd:N uses the socket inherited as file descriptor N.",
-        )
-        .examples(&[
-            ("klog serve", "Run a broker for local clients"),
-            (
-                "klog serve --node-id 4 --internal-listen k4:9093 --peers \
-                 1@k1:9093,2@k2:9093,3@k3:9093",
-                "Join a cluster that has three voters",
-            ),
-            ("klog serve --env", "Replace a Kafka container, keeping its environment"),
-            ("klog serve --http 127.0.0.1:9308", "Expose Prometheus metrics"),
-            (
-                "klog serve --log-level debug",
-                "Log each request with its client ID, error and latency",
-            ),
-            (
-                "klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin",
-                "Require SASL authentication and create the first user",
-            ),
-            (
-                "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 -c \
-                 tls.properties",
-                "Serve plaintext locally and TLS remotely; tls.properties sets \
-                 ssl.keystore.location",
-            ),
-            (
-                "klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3",
-                "Accept clients from other machines",
-            ),
-        ])
 }

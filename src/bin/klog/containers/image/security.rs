@@ -7,14 +7,11 @@ use std::path::{Path, PathBuf};
 use klog::broker::{ServerConfig, protocol_of};
 use klog::config::{JAAS, Settings, items};
 
+use super::bitnami;
 use super::environment::Environment;
 use super::jaas_file::{self, PLAIN_MODULE};
 use crate::error::Failure;
 
-/// Bitnami's variables, without `KAFKA_`. Nodes authenticate with the cluster secret, so the
-/// controller's user has no effect.
-const BITNAMI: &str = "CLIENT_USERS CLIENT_PASSWORDS INTER_BROKER_USER INTER_BROKER_PASSWORD \
-     CONTROLLER_USER CONTROLLER_PASSWORD CERTIFICATE_PASSWORD TLS_TYPE TLS_TRUSTSTORE";
 const JVM_OPTIONS: [&str; 3] = ["JAVA_TOOL_OPTIONS", "EXTRA_ARGS", "KAFKA_OPTS"];
 const JVM_TLS_RESTRICTIONS: [&str; 4] = [
     "-Djdk.tls.server.",
@@ -24,13 +21,6 @@ const JVM_TLS_RESTRICTIONS: [&str; 4] = [
 ];
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
-/// Whether this is one of Bitnami's variables for users and certificates.
-pub fn reads(name: &str) -> bool {
-    let Some(name) = name.trim_end_matches("_FILE").strip_prefix("KAFKA_") else { return false };
-    BITNAMI.split(' ').any(|known| known == name)
-        || (name.starts_with("TLS_") && name.ends_with("_CLIENT_AUTH"))
-}
-
 /// Completes the configs of the SASL and TLS listeners. Returns the variables that had no effect.
 pub fn apply(environment: &Environment, config: &mut ServerConfig) -> Result<Vec<String>, Failure> {
     let mut names: Vec<String> =
@@ -38,16 +28,24 @@ pub fn apply(environment: &Environment, config: &mut ServerConfig) -> Result<Vec
     let protocol = |name: &str| protocol_of(&config.settings, name).to_ascii_uppercase();
     let sasl: Vec<String> =
         names.iter().filter(|name| protocol(name).starts_with("SASL_")).cloned().collect();
-    let controllers =
-        config.settings.get("controller.listener.names").filter(|_| config.cluster.is_some());
-    names.extend(controllers.into_iter().flat_map(|list| items(list)).map(str::to_ascii_lowercase));
+    if config.cluster.is_some()
+        && let Some(controllers) = config.settings.get("controller.listener.names")
+    {
+        names.extend(items(controllers).map(str::to_ascii_lowercase));
+    }
     names.retain(|name| protocol(name).ends_with("SSL"));
+
     let mut image = Image { environment, settings: &mut config.settings, used: BTreeSet::new() };
-    sasl.iter().try_for_each(|listener| image.configure_sasl(listener))?;
-    names.iter().try_for_each(|listener| image.configure_tls(listener))?;
-    let unused = environment
-        .names()
-        .filter(|name| reads(name) && !image.used.contains(name.trim_end_matches("_FILE")));
+    for listener in &sasl {
+        image.configure_sasl(listener)?;
+    }
+    for listener in &names {
+        image.configure_tls(listener)?;
+    }
+
+    let unused = environment.names().filter(|name| {
+        bitnami::is_security_variable(name) && !image.used.contains(name.trim_end_matches("_FILE"))
+    });
     let unused: Vec<String> = unused.map(str::to_owned).collect();
     for name in unused.iter().filter(|name| {
         name.ends_with("_CLIENT_AUTH") && *name != "KAFKA_TLS_CONTROLLER_CLIENT_AUTH"
@@ -78,8 +76,10 @@ impl Image<'_> {
     }
 
     fn jvm_options(&self) -> Result<Vec<String>, Failure> {
-        let all: Vec<Option<String>> =
-            JVM_OPTIONS.iter().map(|name| self.environment.get(name)).collect::<Result<_, _>>()?;
+        let mut all = Vec::new();
+        for name in JVM_OPTIONS {
+            all.push(self.environment.get(name)?);
+        }
         Ok(all
             .iter()
             .flatten()
@@ -110,13 +110,12 @@ impl Image<'_> {
             let is_inter_broker = self
                 .config(listener, "sasl.mechanism.inter.broker.protocol")
                 .is_some_and(|name| name.contains("SCRAM"));
-            let users: Vec<String> = self
-                .users(is_inter_broker)?
-                .iter()
-                .map(|(name, password)| format!("{name}={password}"))
-                .collect();
+            let users = self.users(is_inter_broker)?;
+            let users: Vec<String> =
+                users.iter().map(|(name, password)| format!("{name}={password}")).collect();
             self.settings.entry("sasl.scram.initial.users".to_owned()).or_insert(users.join(" "));
         }
+
         let key = format!("plain.{JAAS}");
         if mechanisms.contains("PLAIN")
             && self.config(listener, &key).is_none()
@@ -135,12 +134,15 @@ impl Image<'_> {
             .find_map(|option| option.strip_prefix("-Djava.security.auth.login.config="));
         let named = named
             .map(|path| PathBuf::from(path.trim_start_matches('=').trim_start_matches("file:")));
-        if let Some(path) = named.or_else(|| self.environment.bitnami_file("kafka_jaas.conf")) {
-            let module = jaas_file::plain_module(&self.read(&path)?, listener);
+        let path = named.or_else(|| self.environment.bitnami_file("kafka_jaas.conf"));
+        if let Some(path) = path {
+            let text = self.read(&path)?;
+            let module = jaas_file::plain_module(&text, listener);
             return module.map(Some).map_err(|reason| {
                 Failure::usage(format!("invalid JAAS file {}: {reason}", path.display()))
             });
         }
+
         let is_inter_broker = self
             .config(listener, "inter.broker.listener.name")
             .unwrap_or("INTERNAL")
@@ -168,6 +170,7 @@ impl Image<'_> {
                 "KAFKA_CLIENT_PASSWORDS must have one password for each user in KAFKA_CLIENT_USERS",
             ));
         }
+
         let mut users: Vec<_> = names.into_iter().zip(passwords).collect();
         if with_inter_broker && let Some(password) = self.variable("KAFKA_INTER_BROKER_PASSWORD")? {
             if password.contains(char::is_whitespace) {
@@ -175,11 +178,9 @@ impl Image<'_> {
                     "KAFKA_INTER_BROKER_PASSWORD must not contain whitespace",
                 ));
             }
+            let name = self.variable("KAFKA_INTER_BROKER_USER")?.unwrap_or("user".to_owned());
             // A client user of the same name comes later and wins.
-            users.insert(
-                0,
-                (self.variable("KAFKA_INTER_BROKER_USER")?.unwrap_or("user".to_owned()), password),
-            );
+            users.insert(0, (name, password));
         }
         Ok(users)
     }
@@ -198,6 +199,7 @@ impl Image<'_> {
         if !self.environment.is_bitnami() {
             return Ok(());
         }
+
         let own_name = format!("KAFKA_TLS_{}_CLIENT_AUTH", listener.to_ascii_uppercase());
         let own = self.variable(&own_name)?;
         if let Some(own) = &own {
@@ -205,6 +207,7 @@ impl Image<'_> {
                 .entry(format!("listener.name.{listener}.ssl.client.auth"))
                 .or_insert_with(|| own.clone());
         }
+
         // The image defaults to mutual TLS, which Kafka does not apply to SASL_SSL listeners.
         let default = if protocol_of(self.settings, listener).eq_ignore_ascii_case("SSL") {
             "required"
@@ -218,6 +221,7 @@ impl Image<'_> {
         if own.or(client_auth).is_some_and(|value| !value.trim().eq_ignore_ascii_case(effective)) {
             return Err(conflict(name, "ssl.client.auth", listener));
         }
+
         if let Some(password) = self.variable("KAFKA_CERTIFICATE_PASSWORD")? {
             for key in ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password"] {
                 self.set_default(listener, key, &password);
@@ -231,6 +235,7 @@ impl Image<'_> {
             self.variable("KAFKA_TLS_TYPE")?.is_some_and(|kind| kind.eq_ignore_ascii_case("PEM"));
         let environment = self.environment;
         let find = |name: &str| environment.bitnami_file(&format!("certs/kafka.{name}"));
+
         let truststore = self.variable("KAFKA_TLS_TRUSTSTORE_FILE")?.map(PathBuf::from);
         for key in ["ssl.truststore.location", "ssl.truststore.certificates"] {
             if truststore
@@ -247,6 +252,7 @@ impl Image<'_> {
         {
             self.set_default(listener, "ssl.truststore.location", &path.to_string_lossy());
         }
+
         if ["ssl.keystore.location", "ssl.keystore.key"]
             .iter()
             .any(|key| self.config(listener, key).is_some())
@@ -266,18 +272,13 @@ impl Image<'_> {
             })
         };
         if is_pem {
-            self.set_default(
-                listener,
-                "ssl.keystore.certificate.chain",
-                &self.read(&require("keystore.pem")?)?,
-            );
-            self.set_default(listener, "ssl.keystore.key", &self.read(&require("keystore.key")?)?);
+            let chain = self.read(&require("keystore.pem")?)?;
+            self.set_default(listener, "ssl.keystore.certificate.chain", &chain);
+            let key = self.read(&require("keystore.key")?)?;
+            self.set_default(listener, "ssl.keystore.key", &key);
         } else {
-            self.set_default(
-                listener,
-                "ssl.keystore.location",
-                &require("keystore.jks")?.to_string_lossy(),
-            );
+            let keystore = require("keystore.jks")?;
+            self.set_default(listener, "ssl.keystore.location", &keystore.to_string_lossy());
         }
         Ok(())
     }

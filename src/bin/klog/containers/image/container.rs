@@ -11,7 +11,7 @@ use klog::toolkit::properties::{self, Property};
 use super::environment::{Environment, Variable};
 use super::ignored::Ignored;
 use super::mounts::Mounts;
-use super::{config_file, image_security};
+use super::{security, server_properties};
 use crate::error::Failure;
 
 /// The broker configs of a container.
@@ -35,6 +35,7 @@ impl Container {
         environment.mounts = Some(mounts.clone());
         let mut container =
             Container { settings: Settings::new(), environment, ignored: Ignored::default() };
+
         if let Some(path) =
             file.map(Path::to_owned).or_else(|| container.environment.mounted_config())
         {
@@ -49,7 +50,10 @@ impl Container {
             };
             container.apply(entries.into_iter().map(named).collect())?;
         }
-        container.apply(container.environment.configs(&container.settings)?)?;
+
+        let variables = container.environment.configs(&container.settings)?;
+        container.apply(variables)?;
+
         let named = |(key, value): (&str, &str)| Variable {
             name: format!("--override {key}"),
             key: key.into(),
@@ -73,7 +77,7 @@ impl Container {
         let mut set = |key: &str, value: &str| {
             config::set(settings, &format!("{key}={value}")).map_err(|error| error.to_string())
         };
-        config_file::take_variables(variables, &mut self.ignored.foreign, &mut set)
+        server_properties::apply_variables(variables, &mut self.ignored.foreign, &mut set)
     }
 
     /// Applies the image's users and certificates to the named client listeners, and checks their
@@ -92,20 +96,19 @@ impl Container {
             more_listeners: listeners.iter().skip(1).map(listener).collect(),
             ..ServerConfig::default()
         };
-        ignored.names.extend(image_security::apply(&environment, &mut config)?);
+
+        ignored.names.extend(security::apply(&environment, &mut config)?);
         ignored.take_redundant_jaas(&mut config);
         config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
         ignored.check_client_properties(&config)?;
-        let unimplemented = config
-            .settings
-            .extract_if(.., |name, _| start_key(name).is_some_and(Key::is_ignored))
-            .map(|(name, _)| name);
-        let names = ignored
-            .names
-            .into_iter()
-            .chain(ignored.foreign.into_keys())
-            .chain(unimplemented)
-            .collect();
+
+        let mut names: Vec<String> =
+            ignored.names.into_iter().chain(ignored.foreign.into_keys()).collect();
+        let is_unimplemented =
+            |name: &String, _: &mut String| start_key(name).is_some_and(Key::is_ignored);
+        for (name, _) in config.settings.extract_if(.., is_unimplemented) {
+            names.push(name);
+        }
         Ok((config.settings, names))
     }
 }

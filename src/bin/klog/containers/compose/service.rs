@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use klog::config::Settings;
 
-use super::error_at;
+use super::location::{error_at, location};
 use super::yaml::{Merge, Node, Value};
-use crate::cmd::serve::mounts::{Mount, Mounts};
+use crate::containers::image::mounts::{Mount, Mounts};
 use crate::error::Failure;
 
 /// A service. Reading one never fails, because a mistake in a service that klog skips does not
@@ -89,16 +89,19 @@ impl Service {
         service.image = image
             [..image[tag_start..].find([':', '@']).map_or(image.len(), |end| tag_start + end)]
             .to_owned();
-        service.entrypoint =
-            last("entrypoint").map(|node| service.arguments(node)).unwrap_or_default();
-        service.command = last("command").map(|node| service.arguments(node)).unwrap_or_default();
+        if let Some(node) = last("entrypoint") {
+            service.entrypoint = service.arguments(node);
+        }
+        if let Some(node) = last("command") {
+            service.command = service.arguments(node);
+        }
         service.command_location = last("command")
             .or(last("entrypoint"))
             .map_or_else(|| service.location.clone(), Node::location);
-        service.hooks = items("post_start")
-            .into_iter()
-            .filter_map(|hook| Some(service.arguments(hook.get("command")?)))
-            .collect();
+        for command in items("post_start").into_iter().filter_map(|hook| hook.get("command")) {
+            let arguments = service.arguments(command);
+            service.hooks.push(arguments);
+        }
         if let Some(test) = all("healthcheck").into_iter().rev().find_map(|check| check.get("test"))
         {
             service.health_check = service.health_check_arguments(test);
@@ -108,8 +111,7 @@ impl Service {
         let replicas = all("deploy").into_iter().rev().find_map(|deploy| deploy.get("replicas"));
         service.replicas = service.optional_text(replicas.or(last("scale"))).parse().ok();
 
-        let profiles: Vec<String> =
-            items("profiles").into_iter().map(|profile| service.text(profile)).collect();
+        let profiles = service.texts(items("profiles"));
         if !profiles.is_empty()
             && !active_profiles
                 .iter()
@@ -121,15 +123,24 @@ impl Service {
             service.inactive = Some("it has 0 replicas".to_owned());
         }
 
-        items("env_file").into_iter().for_each(|entry| service.add_env_file(entry));
-        all("environment").into_iter().for_each(|node| service.add_environment(node));
-        items("ports").into_iter().for_each(|entry| service.add_port(entry));
-        items("volumes").into_iter().for_each(|entry| service.add_volume(entry));
-        for (kind, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
-            items(kind)
-                .into_iter()
-                .for_each(|entry| service.add_file(entry, &values(documents, kind), directory));
+        for entry in items("env_file") {
+            service.add_env_file(entry);
         }
+        for node in all("environment") {
+            service.add_environment(node);
+        }
+        for entry in items("ports") {
+            service.add_port(entry);
+        }
+        for entry in items("volumes") {
+            service.add_volume(entry);
+        }
+        for (kind, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
+            for entry in items(kind) {
+                service.add_file(entry, &values(documents, kind), directory);
+            }
+        }
+
         let aliases = all("networks")
             .into_iter()
             .flat_map(Node::entries)
@@ -142,11 +153,9 @@ impl Service {
         }
         for entry in items("depends_on") {
             service.depends_on.extend(entry.entries().iter().map(|(name, _)| name.clone()));
-            service.depends_on.extend(if let Value::Text(name) = &entry.value {
-                Some(name.clone())
-            } else {
-                None
-            });
+            if let Value::Text(name) = &entry.value {
+                service.depends_on.push(name.clone());
+            }
         }
         service
     }
@@ -228,10 +237,13 @@ impl Service {
 
     /// If the interpolation fails, returns the text as written, which may still identify an image.
     fn interpolate(&mut self, text: &str, node: &Node) -> String {
-        node.source.variables.interpolate(text, &mut self.unset).unwrap_or_else(|reason| {
-            self.fail(node, &reason);
-            text.to_owned()
-        })
+        match node.source.variables.interpolate(text, &mut self.unset) {
+            Ok(text) => text,
+            Err(reason) => {
+                self.fail(node, &reason);
+                text.to_owned()
+            }
+        }
     }
 
     fn text(&mut self, node: &Node) -> String {
@@ -246,13 +258,24 @@ impl Service {
     }
 
     fn optional_text(&mut self, node: Option<&Node>) -> String {
-        node.map(|node| self.text(node)).unwrap_or_default()
+        match node {
+            Some(node) => self.text(node),
+            None => String::new(),
+        }
+    }
+
+    fn texts<'n>(&mut self, nodes: impl IntoIterator<Item = &'n Node>) -> Vec<String> {
+        let mut texts = Vec::new();
+        for node in nodes {
+            texts.push(self.text(node));
+        }
+        texts
     }
 
     /// Compose splits a string like a shell, but stops at the first operator.
     fn arguments(&mut self, node: &Node) -> Vec<String> {
         if !matches!(node.value, Value::Text(_)) {
-            return node.items().iter().map(|item| self.text(item)).collect();
+            return self.texts(node.items());
         }
         let Some(words) = shlex::split(&self.text(node)) else {
             self.fail(node, "a quote in the command is not closed");
@@ -265,7 +288,7 @@ impl Service {
     }
 
     fn health_check_arguments(&mut self, test: &Node) -> Vec<String> {
-        let words: Vec<String> = test.items().iter().map(|item| self.text(item)).collect();
+        let words = self.texts(test.items());
         let script = match words.split_first() {
             Some((kind, arguments)) if kind == "CMD" => return arguments.to_vec(),
             Some((kind, script)) if kind == "CMD-SHELL" => script,
@@ -276,9 +299,9 @@ impl Service {
 
     fn set_variable(&mut self, name: String, value: Option<String>, location: String) {
         match value {
-            Some(value) => _ = self.environment.insert(name.clone(), value),
-            None => _ = self.environment.remove(&name),
-        }
+            Some(value) => self.environment.insert(name.clone(), value),
+            None => self.environment.remove(&name),
+        };
         self.variable_locations.insert(name, location);
     }
 
@@ -288,9 +311,11 @@ impl Service {
             return;
         }
         match entry.source.variables.read_env_file(&path) {
-            Ok(all) => all.into_iter().for_each(|(name, value, line)| {
-                self.set_variable(name, Some(value), super::location(&path, line))
-            }),
+            Ok(all) => {
+                for (name, value, line) in all {
+                    self.set_variable(name, Some(value), location(&path, line));
+                }
+            }
             Err(failure) => self.fail(entry, &failure.message),
         }
     }
@@ -310,11 +335,8 @@ impl Service {
                     } else {
                         Some(self.text(node))
                     };
-                    self.set_variable(
-                        name.clone(),
-                        value.filter(|_| node.merge != Merge::Reset),
-                        node.location(),
-                    );
+                    let value = if node.merge == Merge::Reset { None } else { value };
+                    self.set_variable(name.clone(), value, node.location());
                 }
             }
             Value::List(items) => {
@@ -346,11 +368,13 @@ impl Service {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some(first.parse::<u16>().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
         };
-        match (
-            parts.next().and_then(range),
-            range(parts.next().filter(|host| !host.is_empty()).unwrap_or("0")),
-        ) {
-            _ if protocol.eq_ignore_ascii_case("udp") => {}
+        if protocol.eq_ignore_ascii_case("udp") {
+            return;
+        }
+
+        let container = parts.next().and_then(range);
+        let host = range(parts.next().filter(|host| !host.is_empty()).unwrap_or("0"));
+        match (container, host) {
             (Some(container), Some(host)) => self.ports.push(PortMapping {
                 container,
                 host: *host.start(),
@@ -383,8 +407,12 @@ impl Service {
     /// that holds it.
     fn add_file(&mut self, entry: &Node, definitions: &[&Node], directory: &str) {
         let name = self.text(entry.get("source").unwrap_or(entry));
-        let target = Path::new(directory)
-            .join(entry.get("target").map_or_else(|| name.clone(), |target| self.text(target)));
+        let target = match entry.get("target") {
+            Some(target) => self.text(target),
+            None => name.clone(),
+        };
+        let target = Path::new(directory).join(target);
+
         let attribute =
             |key: &str| definitions.iter().rev().find_map(|all| all.get(&name)?.get(key));
         let mount = if let Some(file) = attribute("file") {
@@ -411,7 +439,9 @@ fn values<'a>(layers: &'a [Node], key: &str) -> Vec<&'a Node> {
         if node.merge != Merge::Extend {
             values.clear();
         }
-        values.extend((node.merge != Merge::Reset).then_some(node));
+        if node.merge != Merge::Reset {
+            values.push(node);
+        }
     }
     values
 }

@@ -66,8 +66,9 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
     let get = |key: &str| properties.get(key).map(String::as_str);
     let mut variables = Settings::new();
     let mut ignored = Vec::new();
-    let mut set =
-        |name: &str, value: &str| _ = variables.insert(format!("KAFKA_{name}"), value.to_owned());
+    let mut set = |name: &str, value: &str| {
+        variables.insert(format!("KAFKA_{name}"), value.to_owned());
+    };
 
     let addresses = |flag: &str, variable: &str, key: &str| {
         let list = Some(arguments.all(flag).join(","))
@@ -90,22 +91,8 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
             ":9092".to_owned(),
         ));
     }
-    let mut protocols = Vec::new();
-    for (index, (name, _)) in bound.iter().enumerate() {
-        let default = if get("enable_sasl") == Some("true") { "sasl" } else { "none" };
-        protocols.push(
-            match get(&format!("kafka_api.{index}.authentication_method"))
-                .or(get("kafka_api.authentication_method"))
-                .unwrap_or(default)
-            {
-                "none" => format!("{name}:PLAINTEXT"),
-                "sasl" => format!("{name}:SASL_PLAINTEXT"),
-                other => {
-                    return Err(unsupported(service, &format!("authentication_method {other}")));
-                }
-            },
-        );
-    }
+
+    let protocols = protocols(service, &properties, &bound)?;
     for (variable, listeners) in [("LISTENERS", &bound), ("ADVERTISED_LISTENERS", &advertised)] {
         set(
             variable,
@@ -117,6 +104,7 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
         );
     }
     set("LISTENER_SECURITY_PROTOCOL_MAP", &protocols.join(","));
+
     if get("kafka_enable_authorization").or(get("enable_sasl")) == Some("true") {
         set("AUTHORIZER_CLASS_NAME", "StandardAuthorizer");
         set(
@@ -129,6 +117,7 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
     if let Some(key) = enabled(&properties, &BROKER_SECURITY) {
         return Err(unsupported(service, &key));
     }
+
     for (key, value) in &properties {
         match EQUIVALENTS.iter().find(|(own, _)| *own == key.as_str()) {
             Some((_, variable)) => set(variable, value),
@@ -137,7 +126,10 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
             None => ignored.push(key.clone()),
         }
     }
-    arguments.last("node-id").into_iter().for_each(|id| set("NODE_ID", id));
+    if let Some(id) = arguments.last("node-id") {
+        set("NODE_ID", id);
+    }
+
     let mechanisms =
         variables.remove("KAFKA_SASL_ENABLED_MECHANISMS").unwrap_or("SCRAM".to_owned());
     if protocols.iter().any(|protocol| protocol.ends_with(":SASL_PLAINTEXT")) {
@@ -155,15 +147,8 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
         "REDPANDA_SCHEMA_REGISTRY_ADDRESS",
         "schema_registry.schema_registry_api",
     );
-    let ports = registries
-        .iter()
-        .filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
-    let registry = ports
-        .chain(registries.is_empty().then_some(8081))
-        .filter_map(|port| service.host_port(port))
-        .next_back();
-    let registry = registry
-        .map(|port| BuiltinRegistry { port, security: enabled(&properties, &REGISTRY_SECURITY) });
+    let registry = builtin_registry(service, &properties, &registries);
+
     let has_seeds = arguments.last("seeds").is_some()
         || properties.keys().any(|key| key.starts_with("seed_servers."));
     let variable_locations =
@@ -174,6 +159,45 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
         has_seeds,
         ignored,
     })
+}
+
+/// Returns `NAME:PROTOCOL` for each listener.
+fn protocols(
+    service: &Service,
+    properties: &Settings,
+    bound: &[(String, String)],
+) -> Result<Vec<String>, Failure> {
+    let get = |key: &str| properties.get(key).map(String::as_str);
+    let mut protocols = Vec::new();
+    for (index, (name, _)) in bound.iter().enumerate() {
+        let default = if get("enable_sasl") == Some("true") { "sasl" } else { "none" };
+        let method = get(&format!("kafka_api.{index}.authentication_method"))
+            .or(get("kafka_api.authentication_method"))
+            .unwrap_or(default);
+        let protocol = match method {
+            "none" => "PLAINTEXT",
+            "sasl" => "SASL_PLAINTEXT",
+            other => return Err(unsupported(service, &format!("authentication_method {other}"))),
+        };
+        protocols.push(format!("{name}:{protocol}"));
+    }
+    Ok(protocols)
+}
+
+/// Returns the schema registry with these listeners, if the service publishes it.
+fn builtin_registry(
+    service: &Service,
+    properties: &Settings,
+    registries: &[(String, String)],
+) -> Option<BuiltinRegistry> {
+    let ports = registries
+        .iter()
+        .filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
+    let registry = ports
+        .chain(registries.is_empty().then_some(8081))
+        .filter_map(|port| service.host_port(port))
+        .next_back();
+    registry.map(|port| BuiltinRegistry { port, security: enabled(properties, &REGISTRY_SECURITY) })
 }
 
 /// Returns the first of these properties that is turned on.
@@ -199,17 +223,17 @@ fn properties(
     setup: &Setup,
 ) -> Result<Settings, Failure> {
     let mut entries = Vec::new();
-    for path in CONFIG_FILES
-        .into_iter()
-        .chain(arguments.last("config"))
-        .filter(|path| service.mounts.may_exist(Path::new(path)))
-    {
+    for path in CONFIG_FILES.into_iter().chain(arguments.last("config")) {
+        if !service.mounts.may_exist(Path::new(path)) {
+            continue;
+        }
         let text = service.mounts.read_text(Path::new(path)).map_err(|error| error.to_string());
         let parsed = text.and_then(|text| yaml::parse_flat("", &text));
         entries.extend(parsed.map_err(|reason| {
             service.error_at(&service.location, &format!("cannot read {path}: {reason}"))
         })?);
     }
+
     let flags = arguments.all("set");
     let flags = flags
         .iter()

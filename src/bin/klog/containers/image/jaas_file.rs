@@ -29,6 +29,7 @@ pub fn plain_module(text: &str, listener: &str) -> Result<String, &'static str> 
     if tokens.iter().any(|token| ["\"", "'", "/"].contains(token)) {
         return Err("a quote or comment is not closed, or a path is not in quotes");
     }
+
     let mut sections = std::collections::BTreeMap::new();
     let mut rest = &tokens[..];
     while !rest.is_empty() {
@@ -41,6 +42,7 @@ pub fn plain_module(text: &str, listener: &str) -> Result<String, &'static str> 
         }
         rest = next;
     }
+
     let own = format!("{listener}.KafkaServer");
     let body = sections
         .get(own.as_str())

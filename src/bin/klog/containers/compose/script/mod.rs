@@ -4,42 +4,21 @@
 //! would reveal becomes [`UNKNOWN`], which spreads to every value that is computed from it. If a
 //! condition is unknown, both branches are read.
 
+mod state;
 mod words;
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use klog::config::Settings;
-
 use super::service::Service;
-use super::shell::{self, Link, NESTING_MAX, Statement, Step};
+use super::shell::{self, Link, Statement, Step};
 use super::variables::name_len;
+use state::{Jump, Reader, SEPARATOR, STEP_WORK};
+pub use state::{Script, UNKNOWN};
 
-/// Stands for text that cannot be known.
-pub const UNKNOWN: &str = "\0";
-/// Separates the items of an array, and of the positional parameters in the variable `@`.
-const SEPARATOR: &str = "\x1f";
-/// How much work the scripts of one service may take, in bytes of text.
-const WORK_MAX: usize = 16 << 20;
-const STEP_WORK: usize = 128;
 /// The directories on the `PATH` of the brokers' images.
-const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/kafka/bin:/opt/bitnami/kafka/bin";
-
-/// What a service's commands would do.
-#[derive(Default)]
-pub struct Script {
-    /// The programs with their arguments, in order.
-    pub commands: Vec<Vec<String>>,
-    pub exports: Settings,
-    /// Text that was not interpreted.
-    pub skipped: Vec<String>,
-    /// The text of each script file that was read.
-    pub files: BTreeSet<String>,
-    /// The scripts that could not be opened, each with the reason.
-    pub missing: Vec<String>,
-    pub is_too_long: bool,
-}
+const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:\
+     /opt/kafka/bin:/opt/bitnami/kafka/bin";
 
 /// Reads the command lines of a service.
 pub fn read(service: &Service, command_lines: &[Vec<String>]) -> Script {
@@ -57,7 +36,9 @@ pub fn read(service: &Service, command_lines: &[Vec<String>]) -> Script {
         depth: 0,
         work: 0,
     };
-    command_lines.iter().for_each(|arguments| reader.program(arguments));
+    for arguments in command_lines {
+        reader.program(arguments);
+    }
     reader.script
 }
 
@@ -66,64 +47,14 @@ pub fn program_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default().trim().trim_end_matches(".sh")
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Jump {
-    Continue,
-    Break,
-    Return,
-    Exit,
-}
-
-struct Reader<'a> {
-    service: &'a Service,
-    script: Script,
-    directory: PathBuf,
-    variables: Settings,
-    /// The name of each assignment so far.
-    assigned: Vec<String>,
-    /// The values that local variables hide.
-    shadowed: Vec<(String, Option<String>)>,
-    functions: Vec<(String, Rc<Vec<Step>>)>,
-    /// Whether the last statement succeeded, if that is known.
-    status: Option<bool>,
-    /// What the last statement printed.
-    output: String,
-    jump: Option<Jump>,
-    depth: usize,
-    work: usize,
-}
-
 impl Reader<'_> {
-    /// Returns `false` once the script has exceeded its limits.
-    fn spend(&mut self, work: usize) -> bool {
-        self.work = self.work.saturating_add(work);
-        self.script.is_too_long |= self.work > WORK_MAX || self.depth > NESTING_MAX;
-        !self.script.is_too_long
-    }
-
-    fn set(&mut self, name: &str, value: &str) {
-        self.spend(STEP_WORK + value.len());
-        self.assigned.push(name.to_owned());
-        self.variables.insert(name.to_owned(), value.to_owned());
-    }
-
-    fn shadow(&mut self, name: &str, value: &str) {
-        self.shadowed
-            .push((name.to_owned(), self.variables.insert(name.to_owned(), value.to_owned())));
-    }
-
-    /// Restores the variables that were shadowed after the first `count`.
-    fn restore(&mut self, count: usize) {
-        for (name, value) in self.shadowed.split_off(count).into_iter().rev() {
-            self.variables.remove(&name);
-            self.variables.extend(value.map(|value| (name, value)));
-        }
-    }
-
     fn text(&mut self, text: &str) {
-        let Some(steps) = self.spend(text.len()).then(|| shell::parse(text)).flatten() else {
+        let is_within_limits = self.spend(text.len());
+        let steps = if is_within_limits { shell::parse(text) } else { None };
+        let Some(steps) = steps else {
             self.output = UNKNOWN.to_owned();
-            return self.script.skipped.push(text.to_owned());
+            self.script.skipped.push(text.to_owned());
+            return;
         };
         self.block(&steps);
         if steps.iter().skip(1).any(|step| step.link != Link::Pipe) {
@@ -157,7 +88,9 @@ impl Reader<'_> {
     fn perhaps(&mut self, read: &mut dyn FnMut(&mut Self)) {
         let count = self.assigned.len();
         read(self);
-        self.assigned.split_off(count).iter().for_each(|name| self.set(name, UNKNOWN));
+        for name in self.assigned.split_off(count) {
+            self.set(&name, UNKNOWN);
+        }
         self.status = None;
         self.jump = None;
     }
@@ -166,7 +99,8 @@ impl Reader<'_> {
         let input = std::mem::replace(&mut self.output, UNKNOWN.to_owned());
         match &step.statement {
             Statement::Command(words) => {
-                return self.command(words, if step.link == Link::Pipe { &input } else { UNKNOWN });
+                self.command(words, if step.link == Link::Pipe { &input } else { UNKNOWN });
+                return;
             }
             Statement::Array { name, items } => {
                 let items = self.fields(items).join(SEPARATOR);
@@ -187,9 +121,10 @@ impl Reader<'_> {
                 self.block(condition);
                 match self.status {
                     Some(is_true) => self.block(if is_true { then } else { otherwise }),
-                    None => [then, otherwise]
-                        .into_iter()
-                        .for_each(|branch| self.perhaps(&mut |reader| reader.block(branch))),
+                    None => {
+                        self.perhaps(&mut |reader| reader.block(then));
+                        self.perhaps(&mut |reader| reader.block(otherwise));
+                    }
                 }
             }
             Statement::For { variable, items, body } => {
@@ -217,7 +152,9 @@ impl Reader<'_> {
                 }
                 // In the second round, whatever the first one changed is unknown.
                 Some(_) | None => {
-                    (0..2).for_each(|_| self.perhaps(&mut |reader| reader.block(steps)))
+                    for _ in 0..2 {
+                        self.perhaps(&mut |reader| reader.block(steps));
+                    }
                 }
             },
             Statement::Function(name, body) => {
@@ -226,9 +163,9 @@ impl Reader<'_> {
             }
             Statement::Opaque(text) => {
                 if self.spend(text.len()) {
-                    text.split(' ')
-                        .filter_map(assignment)
-                        .for_each(|(name, _)| self.set(name, UNKNOWN));
+                    for (name, _) in text.split(' ').filter_map(assignment) {
+                        self.set(name, UNKNOWN);
+                    }
                     self.script.skipped.push(text.clone());
                 }
             }
@@ -240,8 +177,11 @@ impl Reader<'_> {
     /// Reads the body of a loop once, and returns whether the loop goes on.
     fn round(&mut self, body: &[Step]) -> bool {
         self.block(body);
-        self.jump.take_if(|jump| matches!(jump, Jump::Continue | Jump::Break)) != Some(Jump::Break)
-            && self.jump.is_none()
+        let jump = self.jump;
+        if matches!(jump, Some(Jump::Continue | Jump::Break)) {
+            self.jump = None;
+        }
+        matches!(jump, None | Some(Jump::Continue))
     }
 
     fn command(&mut self, words: &[String], input: &str) {
@@ -254,6 +194,7 @@ impl Reader<'_> {
         let (assignments, words) =
             words.split_at(words.iter().take_while(|word| assignment(word).is_some()).count());
         let first = words.first().map_or("", String::as_str);
+
         if ["", "export", "local", "declare", "readonly"].contains(&first) {
             for (name, raw) in assignments.iter().chain(words).filter_map(|word| assignment(word)) {
                 let value = self.word(raw);
@@ -265,16 +206,21 @@ impl Reader<'_> {
                     None if first == "local" => self.shadow(name, &value),
                     None => self.set(name, &value),
                 }
-                self.script.exports.extend((first == "export").then(|| (name.to_owned(), value)));
+                if first == "export" {
+                    self.script.exports.insert(name.to_owned(), value);
+                }
             }
             let declared = words
                 .iter()
                 .skip(1)
                 .filter(|word| first == "local" && name_len(word) == word.len());
-            declared.for_each(|name| self.shadow(name, ""));
+            for name in declared {
+                self.shadow(name, "");
+            }
             self.status = None;
             return;
         }
+
         let arguments = self.fields(words);
         let count = self.shadowed.len();
         for (name, raw) in assignments.iter().filter_map(|word| assignment(word)) {
@@ -295,9 +241,12 @@ impl Reader<'_> {
         if let Some((_, body)) = self.functions.iter().find(|(known, _)| known == name).cloned() {
             self.shadow("@", &rest.join(SEPARATOR));
             self.block(&body);
-            self.jump.take_if(|jump| *jump == Jump::Return);
+            if self.jump == Some(Jump::Return) {
+                self.jump = None;
+            }
             return;
         }
+
         match (name, rest) {
             ("true" | "false", _) => self.status = Some(name == "true"),
             ("test", test) | ("[", [test @ .., "]"]) | ("[[", [test @ .., "]]"]) => {
@@ -320,11 +269,14 @@ impl Reader<'_> {
                 self.read_line(rest, if name == "read" { input } else { UNKNOWN })
             }
             ("eval", _) => self.text(&rest.join(" ")),
-            ("source" | ".", [path, ..]) => self.file(path).iter().for_each(|text| self.text(text)),
+            ("source" | ".", [path, ..]) => {
+                if let Some(text) = self.file(path) {
+                    self.text(&text);
+                }
+            }
             ("echo" | "printf" | "seq" | "cut" | "tr", _) | ("xargs", []) => {
-                self.output = words::filter(name, rest, input)
-                    .filter(|output| self.spend(output.len()))
-                    .unwrap_or(UNKNOWN.to_owned());
+                let output = words::filter(name, rest, input);
+                self.output = self.spend_on(output);
             }
             _ => self.program(arguments),
         }
@@ -338,10 +290,12 @@ impl Reader<'_> {
         let is_separator = |c: char| separators.contains(c);
         let mut rest = input.lines().next().unwrap_or_default().trim();
         for (index, name) in names.iter().enumerate() {
-            let (field, after) = rest
-                .split_once(is_separator)
-                .filter(|_| index + 1 < names.len())
-                .unwrap_or((rest, ""));
+            let is_last = index + 1 == names.len();
+            let (field, after) = if is_last {
+                (rest, "")
+            } else {
+                rest.split_once(is_separator).unwrap_or((rest, ""))
+            };
             let is_array = flags.iter().any(|flag| flag.ends_with('a'));
             let value = if is_array { self.split(field).join(SEPARATOR) } else { field.to_owned() };
             self.set(name, if input.contains(UNKNOWN) { UNKNOWN } else { &value });
@@ -365,21 +319,25 @@ impl Reader<'_> {
             (&[][..], arguments)
         };
         let Some((operand, parameters)) = operands.split_first() else { return };
-        let (text, parameters) =
-            match options.iter().any(|option| !option.starts_with("--") && option.contains('c')) {
-                true => (Some(operand.clone()), parameters.get(1..).unwrap_or_default()),
-                false => {
-                    self.script.commands.push(operands.to_vec());
-                    let is_script = is_shell
-                        || operand.contains('/')
-                        || operand.ends_with(".sh")
-                        || self.find_on_path(operand).is_some();
-                    (if is_script { self.file(operand) } else { None }, parameters)
-                }
-            };
+
+        let is_inline =
+            options.iter().any(|option| !option.starts_with("--") && option.contains('c'));
+        let (text, parameters) = if is_inline {
+            (Some(operand.clone()), parameters.get(1..).unwrap_or_default())
+        } else {
+            self.script.commands.push(operands.to_vec());
+            let mut is_script = is_shell || operand.contains('/') || operand.ends_with(".sh");
+            if !is_script {
+                is_script = self.find_on_path(operand).is_some();
+            }
+            let text = if is_script { self.file(operand) } else { None };
+            (text, parameters)
+        };
+        let Some(text) = text else { return };
+
         // A child process does not change the variables of its parent.
         let size = self.variables.iter().map(|(name, value)| name.len() + value.len()).sum();
-        if let Some(text) = text.filter(|_| self.spend(size)) {
+        if self.spend(size) {
             let variables = self.variables.clone();
             let count = self.shadowed.len();
             self.shadow("@", &parameters.join(SEPARATOR));

@@ -41,6 +41,7 @@ impl ProgramConfig {
                 Err(reason) => config.unreadable.push(format!("{}: {reason}", path.display())),
             }
         }
+
         for (name, text) in service
             .environment
             .iter()
@@ -54,6 +55,7 @@ impl ProgramConfig {
                 Err(_) => {}
             }
         }
+
         for (name, value) in service.environment.iter().filter(|(_, value)| !value.is_empty()) {
             config.set(name, value, location_of(service, name));
         }

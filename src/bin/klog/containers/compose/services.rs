@@ -6,12 +6,12 @@
 
 use klog::cluster::{self, ComposeProject, OptionChange, PortChoice};
 
-use super::super::services::Target;
 use super::program_config::{ProgramConfig, Setting, is_off};
 use super::redpanda::BuiltinRegistry;
 use super::role::Role;
 use super::service::{HostPort, Service};
-use super::{Active, Translation, planned_address};
+use super::summary::Replacement;
+use super::translation::{Active, Translation, planned_address};
 use crate::error::Failure;
 
 /// The container ports of the known UIs.
@@ -118,6 +118,7 @@ impl Translation<'_> {
                 Role::Broker | Role::ZooKeeper | Role::Tool | Role::Other => {}
             }
         }
+
         for (service, registry) in builtin {
             if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
                 self.add_row(service, "skipped", None, format!("its schema registry: {reason}"));
@@ -141,6 +142,7 @@ impl Translation<'_> {
             return Ok(());
         }
         self.require(service)?;
+
         let config = ProgramConfig::read(service);
         let https = config
             .all(&REGISTRY_LISTENERS)
@@ -149,6 +151,7 @@ impl Translation<'_> {
         if let Some(setting) = config.enabled(REGISTRY_SECURITY).or(https) {
             return Err(unsupported_in_registry(service, &setting.location, &setting.name));
         }
+
         for problem in &config.unreadable {
             self.warn_at(
                 service,
@@ -181,6 +184,7 @@ impl Translation<'_> {
                 &format!("{} is not applied; the registry accepts writes", setting.name),
             );
         }
+
         let configured =
             config.all(&REGISTRY_LISTENERS).next().map_or("8081", |setting| &setting.value);
         let port = host_port(service, configured);
@@ -201,6 +205,7 @@ impl Translation<'_> {
             self.add_row(service, "skipped", None, reason);
             return Ok(());
         }
+
         let config = ProgramConfig::read(service);
         let configured = config.all(&UI_PORT_SETTINGS).next().map_or("", |setting| &setting.value);
         let Some(port) = host_port(service, configured) else {
@@ -222,6 +227,7 @@ impl Translation<'_> {
                 &format!("{} is not applied; the console shows whole records", masking.name),
             );
         }
+
         saved.console_needs_token =
             config.enabled(UI_LOGIN).is_some() || !config.unreadable.is_empty();
         saved.console_is_read_only = is_read_only(&config);
@@ -235,6 +241,7 @@ impl Translation<'_> {
             self.add_row(service, "skipped", None, reason);
             return Ok(());
         }
+
         let mut detail = "by klog's console".to_owned();
         if saved.console_is_read_only {
             detail += ", read-only";
@@ -253,10 +260,9 @@ impl Translation<'_> {
         if self.flags.changes.contains(&OptionChange::Without(kind)) {
             return Some(format!("--without {kind}"));
         }
-        let first = self
-            .rows
-            .iter()
-            .find(|row| matches!(row.target, Some((Target::Service(other), _)) if other == kind))?;
+        let first = self.rows.iter().find(
+            |row| matches!(row.target, Some((Replacement::Service(other), _)) if other == kind),
+        )?;
         Some(format!("klog runs one {kind}, in place of {}", first.service))
     }
 
@@ -284,7 +290,7 @@ impl Translation<'_> {
         self.add_row(
             service,
             "replaced",
-            Some((Target::Service(kind), planned_address("http://127.0.0.1", port))),
+            Some((Replacement::Service(kind), planned_address("http://127.0.0.1", port))),
             detail,
         );
         Ok(())

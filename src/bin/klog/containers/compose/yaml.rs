@@ -14,7 +14,7 @@ use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use super::location;
+use super::location::location;
 use super::variables::Variables;
 use crate::error::Failure;
 
@@ -145,6 +145,7 @@ pub fn parse(text: &str, source: &Rc<Source>) -> Result<Vec<Node>, String> {
             }
         }
     }
+
     let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let seed = NodeSeed { text, line_ends: &line_ends, line: &Cell::new(1), source };
     let explain = |error: serde_yaml::Error| {
@@ -267,19 +268,28 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
                 Value::Text(name) if name == "<<" => {
                     merged.extend(node.items().iter().flat_map(Node::entries).cloned())
                 }
-                Value::Text(name) if names.insert(name.clone()) => entries.push((name, node)),
                 Value::Text(name) => {
-                    return Err(A::Error::custom(format!(
-                        "line {line} repeats the key '{name}' of the mapping"
-                    )));
+                    let is_new = names.insert(name.clone());
+                    if !is_new {
+                        return Err(A::Error::custom(format!(
+                            "line {line} repeats the key '{name}' of the mapping"
+                        )));
+                    }
+                    entries.push((name, node));
                 }
                 Value::Null | Value::List(_) | Value::Map(_) => {
                     return Err(A::Error::custom("a key is not a string"));
                 }
             }
         }
+
         // The mapping's own keys win, then the earlier of the merged mappings.
-        entries.extend(merged.into_iter().filter(|(name, _)| names.insert(name.clone())));
+        for (name, node) in merged {
+            let is_new = names.insert(name.clone());
+            if is_new {
+                entries.push((name, node));
+            }
+        }
         let line = entries.first().map_or(self.line.get(), |(_, first)| first.line);
         self.node(Value::Map(Rc::new(entries)), line)
     }

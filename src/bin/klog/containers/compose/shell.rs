@@ -57,7 +57,11 @@ pub fn parse(text: &str) -> Option<Vec<Step>> {
 /// Returns the end of the quote, escape or substitution that starts at `start`, or else of the byte
 /// there.
 pub fn construct_end(text: &[u8], start: usize, depth: usize) -> Option<usize> {
-    let (mut position, closer) = match text.get(start..).filter(|_| depth < NESTING_MAX)? {
+    if depth >= NESTING_MAX {
+        return None;
+    }
+
+    let (mut position, closer) = match text.get(start..)? {
         [b'\\', _, ..] => return Some(start + 2),
         [quote @ (b'\'' | b'`'), rest @ ..] => {
             return Some(start + 2 + rest.iter().position(|byte| byte == quote)?);
@@ -101,8 +105,10 @@ fn tokens(mut text: &str) -> Option<Vec<&str>> {
         {
             tokens.push(operator);
             text = &text[operator.len()..];
-            for delimiter in delimiters.drain(..if operator == "\n" { delimiters.len() } else { 0 })
-            {
+            if operator != "\n" {
+                continue;
+            }
+            for delimiter in delimiters.drain(..) {
                 let lines = text.split_inclusive('\n').take_while(|line| line.trim() != delimiter);
                 let (body, rest) = text.split_at(lines.map(str::len).sum());
                 tokens.extend([HERE_DOCUMENT, body]);
@@ -138,7 +144,11 @@ impl<'a> Parser<'a> {
     }
 
     fn accept(&mut self, token: &str) -> bool {
-        self.tokens.first() == Some(&token) && self.next().is_some()
+        let is_next = self.tokens.first() == Some(&token);
+        if is_next {
+            self.next();
+        }
+        is_next
     }
 
     fn words(&mut self) -> Vec<String> {
@@ -176,27 +186,37 @@ impl<'a> Parser<'a> {
 
     /// Parses a block and the token that ends it.
     fn block_until(&mut self, end: &str) -> Option<Vec<Step>> {
-        self.block(&[end]).filter(|_| self.accept(end))
+        let steps = self.block(&[end])?;
+        let is_closed = self.accept(end);
+        is_closed.then_some(steps)
     }
 
     fn statement(&mut self) -> Option<Statement> {
-        self.depth = Some(self.depth + 1).filter(|depth| *depth < NESTING_MAX)?;
+        if self.depth + 1 >= NESTING_MAX {
+            return None;
+        }
+        self.depth += 1;
+
         let statement = match self.next()? {
             "{" => Statement::Group(self.block_until("}")?),
             "(" => Statement::Group(self.block_until(")")?),
             "if" | "elif" => {
-                let (condition, then) =
-                    (self.block_until("then")?, self.block(&["elif", "else", "fi"])?);
-                let otherwise = match self.tokens.first() == Some(&"elif") {
-                    true => vec![Step { link: Link::Sequence, statement: self.statement()? }],
-                    false if self.next()? == "else" => self.block_until("fi")?,
-                    false => Vec::new(),
+                let condition = self.block_until("then")?;
+                let then = self.block(&["elif", "else", "fi"])?;
+                let otherwise = if self.tokens.first() == Some(&"elif") {
+                    vec![Step { link: Link::Sequence, statement: self.statement()? }]
+                } else if self.next()? == "else" {
+                    self.block_until("fi")?
+                } else {
+                    Vec::new()
                 };
                 Statement::If { condition, then, otherwise }
             }
-            "while" | "until" => Statement::Loop(
-                self.block_until("do")?.into_iter().chain(self.block_until("done")?).collect(),
-            ),
+            "while" | "until" => {
+                let mut steps = self.block_until("do")?;
+                steps.extend(self.block_until("done")?);
+                Statement::Loop(steps)
+            }
             "for" => {
                 let variable = self.next()?.to_owned();
                 let items =
@@ -230,10 +250,15 @@ impl<'a> Parser<'a> {
             let body = vec![Step { link: Link::Sequence, statement: self.statement()? }];
             return Some(Statement::Function(name.to_owned(), Rc::new(body)));
         }
+
         let words: Vec<String> = std::iter::once(first.to_owned()).chain(self.words()).collect();
-        let Some(name) = words.last()?.strip_suffix('=').filter(|_| self.accept("(")) else {
+        let Some(name) = words.last()?.strip_suffix('=') else {
             return Some(Statement::Command(words));
         };
+        if !self.accept("(") {
+            return Some(Statement::Command(words));
+        }
+
         let mut items = self.words();
         while self.accept("\n") {
             items.extend(self.words());

@@ -72,11 +72,11 @@ impl Mounts {
             match mount {
                 Mount::Bind(host) if host.is_dir() => {
                     let entries = host.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
-                    files.extend(
-                        entries
-                            .filter(|entry| entry.path().is_file())
-                            .map(|entry| target.join(entry.file_name())),
-                    );
+                    for entry in entries {
+                        if entry.path().is_file() {
+                            files.push(target.join(entry.file_name()));
+                        }
+                    }
                 }
                 Mount::Bind(_) | Mount::Inline(_) | Mount::Opaque => files.push(target.clone()),
             }
@@ -91,7 +91,9 @@ impl Mounts {
         let mut normal = PathBuf::from("/");
         for component in path.components() {
             match component {
-                Component::ParentDir => _ = normal.pop(),
+                Component::ParentDir => {
+                    normal.pop();
+                }
                 other => normal.push(other),
             }
         }

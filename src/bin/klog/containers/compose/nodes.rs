@@ -7,12 +7,12 @@ use klog::config::Settings;
 use klog::toolkit::listeners::is_loopback;
 use klog::types::BrokerId;
 
-use super::super::services::Target;
-use super::Translation;
 use super::broker::Broker;
 use super::listeners::{Audience, Listener, used_by_host};
 use super::role::is_redpanda;
 use super::service::{HostPort, Service};
+use super::summary::Replacement;
+use super::translation::{Translation, planned_address};
 use crate::error::Failure;
 
 pub const SEVERAL_CLUSTERS: &str =
@@ -46,94 +46,109 @@ impl Translation<'_> {
             );
             return Err(brokers[0].service.blame(Failure::usage(reason)));
         }
+
         let mut nodes = Vec::new();
-        for (index, (broker, id)) in brokers.iter().zip(ids).enumerate() {
-            let mut node =
-                DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
-            let mut addresses = Vec::new();
-            let mut notes = vec![format!("node {id}")];
-            let mut unserved: Vec<&Listener> =
-                broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
-            for (position, model) in served.iter().enumerate() {
-                let listener = counterpart(broker, model)?;
-                let port = match self.flags.port {
-                    None => self.reserve(listener.port.as_ref(), &broker.service)?,
-                    Some(choice) => choice
-                        .of(index)
-                        .map_err(Failure::usage)?
-                        .filter(|_| position == 0)
-                        .unwrap_or(0),
-                };
-                // A certificate for local use is more likely to name localhost than its address.
-                let loopback = if listener.protocol.ends_with("SSL")
-                    && listener.advertised_host != "127.0.0.1"
-                {
-                    "localhost"
-                } else {
-                    "127.0.0.1"
-                };
-                let exposed = self.expose.as_deref().filter(|_| position >= on_loopback_count);
-                let host = exposed.unwrap_or(loopback);
-                addresses.push(super::planned_address(host, port));
-                notes.push(if exposed.is_some() {
-                    format!("listener {} is for containers", listener.name)
-                } else {
-                    describe(listener)
-                });
-                unserved.retain(|other| other.name != listener.name);
-                if position == 0 && !project.is_secured {
-                    node.port =
-                        Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
-                    continue;
-                }
-                project.listeners.push(PublishedListener {
-                    node: id.get(),
-                    name: model.name.clone(),
-                    protocol: listener.protocol.clone(),
-                    host: host.to_owned(),
-                    port,
-                    port_fixed: port != 0,
-                    configs: broker.security_of(listener, &mut self.setup)?,
-                });
-            }
-            for listener in unserved {
-                notes.push(format!("listener {} is not served", listener.name));
-                if listener.audience == Audience::Network {
-                    let can_expose = for_containers(brokers, &served[..on_loopback_count])
-                        .iter()
-                        .any(|other| other.name == listener.name);
-                    self.warn_unserved(broker, listener, can_expose);
-                }
-            }
-            self.warn_about_edited_properties(&broker.service);
-            let has_command =
-                !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
-            notes.extend(
-                (has_command && !is_redpanda(&broker.service))
-                    .then(|| "its command is read, not run".to_owned()),
-            );
-            self.add_row(
-                &broker.service,
-                "started",
-                Some((Target::Node(id), addresses.join(" "))),
-                notes.join("; "),
-            );
+        for (index, id) in ids.into_iter().enumerate() {
+            let node = self.add_node(brokers, index, id, &served, on_loopback_count, project)?;
             nodes.push(node);
         }
+
         if brokers.len() > 1 && brokers.iter().any(Broker::has_inter_broker_security) {
             let note = "instead of the inter-broker listener's protocol, klog's nodes use \
                  loopback and authenticate with their own secret";
             self.setup.warnings.insert(note.to_owned());
         }
-        // Shared configs also reach nodes that are added later.
-        let mut settings: Settings = nodes[0].settings.clone();
-        settings
-            .retain(|key, value| nodes.iter().all(|node| node.settings.get(key) == Some(&*value)));
-        nodes
-            .iter_mut()
-            .for_each(|node| node.settings.retain(|key, _| !settings.contains_key(key)));
+
+        let settings = take_shared_configs(&mut nodes);
         nodes.sort_by_key(|node| node.id);
         Ok(Description { nodes: Some(nodes), settings, ..Description::default() })
+    }
+
+    /// Adds the row and the published listeners of the broker at `index`, and returns its node. The
+    /// first `on_loopback_count` of the `served` listeners are for the host, and the others for
+    /// containers.
+    fn add_node(
+        &mut self,
+        brokers: &[Broker],
+        index: usize,
+        id: BrokerId,
+        served: &[&Listener],
+        on_loopback_count: usize,
+        project: &mut ComposeProject,
+    ) -> Result<DescribedNode, Failure> {
+        let broker = &brokers[index];
+        let mut node =
+            DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
+        let mut addresses = Vec::new();
+        let mut notes = vec![format!("node {id}")];
+        let mut unserved: Vec<&Listener> =
+            broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
+        for (position, model) in served.iter().enumerate() {
+            let listener = counterpart(broker, model)?;
+            let port = match self.flags.port {
+                None => self.reserve(listener.port.as_ref(), &broker.service)?,
+                Some(choice) => {
+                    let port = choice.of(index).map_err(Failure::usage)?;
+                    if position == 0 { port.unwrap_or(0) } else { 0 }
+                }
+            };
+
+            // A certificate for local use is more likely to name localhost than its address.
+            let loopback =
+                if listener.protocol.ends_with("SSL") && listener.advertised_host != "127.0.0.1" {
+                    "localhost"
+                } else {
+                    "127.0.0.1"
+                };
+            let exposed = if position >= on_loopback_count { self.expose.as_deref() } else { None };
+            let host = exposed.unwrap_or(loopback);
+            addresses.push(planned_address(host, port));
+            notes.push(if exposed.is_some() {
+                format!("listener {} is for containers", listener.name)
+            } else {
+                describe(listener)
+            });
+            unserved.retain(|other| other.name != listener.name);
+
+            if position == 0 && !project.is_secured {
+                node.port = Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
+                continue;
+            }
+            let configs = broker.security_of(listener, &mut self.setup)?;
+            project.listeners.push(PublishedListener {
+                node: id.get(),
+                name: model.name.clone(),
+                protocol: listener.protocol.clone(),
+                host: host.to_owned(),
+                port,
+                port_fixed: port != 0,
+                configs,
+            });
+        }
+
+        for listener in unserved {
+            notes.push(format!("listener {} is not served", listener.name));
+            if listener.audience == Audience::Network {
+                let can_expose = for_containers(brokers, &served[..on_loopback_count])
+                    .iter()
+                    .any(|other| other.name == listener.name);
+                self.warn_unserved(broker, listener, can_expose);
+            }
+        }
+
+        self.warn_about_edited_properties(&broker.service);
+        let has_command =
+            !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
+        if has_command && !is_redpanda(&broker.service) {
+            notes.push("its command is read, not run".to_owned());
+        }
+        self.add_row(
+            &broker.service,
+            "started",
+            Some((Replacement::Node(id), addresses.join(" "))),
+            notes.join("; "),
+        );
+        Ok(node)
     }
 
     /// Warns if a broker's command or init script seems to edit a properties file. The configs that
@@ -153,12 +168,11 @@ impl Translation<'_> {
         let Listener { name, advertised_host: host, port: Some(port), .. } = listener else {
             return;
         };
-        let fix = match can_expose {
-            true => "add --expose HOST to serve it",
-            false => {
-                "--expose serves it only if every broker publishes it on a port of its own, with \
+        let fix = if can_expose {
+            "add --expose HOST to serve it"
+        } else {
+            "--expose serves it only if every broker publishes it on a port of its own, with \
                  SASL if the project is secured"
-            }
         };
         let reason = format!(
             "listener {name} is not served, because it advertises {host} and klog binds only \
@@ -166,6 +180,17 @@ impl Translation<'_> {
         );
         self.setup.warnings.insert(broker.service.error_at(&port.location, &reason).message);
     }
+}
+
+/// Removes the configs that all nodes have in common, and returns them. As configs of the cluster,
+/// they also reach nodes that are added later.
+fn take_shared_configs(nodes: &mut [DescribedNode]) -> Settings {
+    let mut settings: Settings = nodes[0].settings.clone();
+    settings.retain(|key, value| nodes.iter().all(|node| node.settings.get(key) == Some(&*value)));
+    for node in nodes {
+        node.settings.retain(|key, _| !settings.contains_key(key));
+    }
+    settings
 }
 
 /// Returns whether a shell command redirects to a properties file or its template, or passes one to
@@ -204,6 +229,7 @@ fn for_containers<'a>(brokers: &'a [Broker], on_loopback: &[&'a Listener]) -> Ve
                 && is_free(own)
         })
     };
+
     let mut listeners: Vec<&Listener> = brokers[0]
         .listeners
         .iter()
@@ -245,7 +271,15 @@ fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
         };
         return Err(broker.service.blame(Failure::usage(reason).hint(SEVERAL_CLUSTERS)));
     }
-    Ok(brokers.iter().filter_map(|broker| broker.id.or_else(|| free.next())).collect())
+
+    let mut ids = Vec::new();
+    for broker in brokers {
+        match broker.id {
+            Some(id) => ids.push(id),
+            None => ids.extend(free.next()),
+        }
+    }
+    Ok(ids)
 }
 
 /// Returns the broker's listener that serves the same clients as `model`.

@@ -10,7 +10,7 @@ use klog::config::{Settings, items, start_key, text};
 use klog::toolkit::properties;
 use klog::types::{CollectMap as _, OrderBy as _};
 
-use super::image_security;
+use super::bitnami;
 use super::mounts::Mounts;
 use crate::error::Failure;
 
@@ -62,14 +62,18 @@ impl Environment {
 
     /// Reads a text file of the container.
     pub fn read(&self, path: &Path) -> io::Result<String> {
-        self.mounts.as_ref().map_or_else(|| text::read(path), |mounts| mounts.read_text(path))
+        match &self.mounts {
+            Some(mounts) => mounts.read_text(path),
+            None => text::read(path),
+        }
     }
 
     /// A file that cannot be inspected must fail when it is read, instead of being skipped.
     fn may_exist(&self, path: &Path) -> bool {
-        self.mounts
-            .as_ref()
-            .map_or_else(|| path.try_exists().unwrap_or(true), |mounts| mounts.may_exist(path))
+        match &self.mounts {
+            Some(mounts) => mounts.may_exist(path),
+            None => path.try_exists().unwrap_or(true),
+        }
     }
 
     /// The error omits the path, because a password is easily put in its place.
@@ -109,7 +113,7 @@ impl Environment {
         self.names().any(|name| {
             name.starts_with("KAFKA_CFG_")
                 || name == "ALLOW_PLAINTEXT_LISTENER"
-                || image_security::reads(name)
+                || bitnami::is_security_variable(name)
         })
     }
 
@@ -138,9 +142,9 @@ impl Environment {
     pub fn default_data(&self) -> Option<PathBuf> {
         let data = self.bitnami_volume().join("data");
         // A stray KAFKA_CFG_ variable must not move the data off the volume of another image.
-        let is_mounted = klog::os::sys::mount_points()
-            .iter()
-            .any(|point| point.parent().is_some() && data.starts_with(point));
+        let mount_points = klog::os::sys::mount_points();
+        let is_mounted =
+            mount_points.iter().any(|point| point.parent().is_some() && data.starts_with(point));
         let has_volume =
             self.is_bitnami() && (is_mounted || self.variables.contains_key("KAFKA_VOLUME_DIR"));
         if has_volume { Some(data) } else { self.variables.get("KLOG_DATA").map(PathBuf::from) }
@@ -154,6 +158,7 @@ impl Environment {
             ))
             .hint("set the value itself"));
         }
+
         let listeners = self.listener_names(from_file);
         let mut names: Vec<_> = self
             .names()
@@ -168,10 +173,13 @@ impl Environment {
                 (alias_of(&key).map_or_else(|| with_listener(key, &listeners), str::to_owned), name)
             })
             .collect_map();
-        let read = |(key, name): (String, &str)| {
+
+        let mut variables = Vec::new();
+        for (key, name) in by_key {
             let raw = self.get(name)?.unwrap_or_default();
             let is_alias = key_of(name).is_some_and(|key| alias_of(&key).is_some());
-            let value = match name.rsplit('_').next().filter(|_| is_alias) {
+            let alias_suffix = if is_alias { name.rsplit('_').next() } else { None };
+            let value = match alias_suffix {
                 Some("FILENAME") => Path::new(SECRETS_DIR).join(raw).display().to_string(),
                 Some("CREDENTIALS") => self.read_secret(name, &Path::new(SECRETS_DIR).join(raw))?,
                 // Each entry is ID@HOST:PORT:DIRECTORY_ID.
@@ -182,9 +190,9 @@ impl Environment {
                 // The images paste values into a properties file.
                 _ => properties::parse_value(&raw),
             };
-            Ok(Variable { name: name.to_owned(), key, value })
-        };
-        by_key.into_iter().map(read).collect()
+            variables.push(Variable { name: name.to_owned(), key, value });
+        }
+        Ok(variables)
     }
 
     /// In lower case, longest first.
@@ -233,7 +241,7 @@ fn key_of(name: &str) -> Option<String> {
     let is_other = name.trim_end_matches("_FILE").ends_with("_OPTS")
         || NOT_CONFIGS.split(' ').any(|other| other == rest)
         || NOT_CONFIG_PREFIXES.iter().any(|prefix| rest.starts_with(prefix))
-        || image_security::reads(name);
+        || bitnami::is_security_variable(name);
     (!is_other).then(|| {
         rest.to_ascii_lowercase()
             .replace('_', ".")

@@ -3,16 +3,15 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use klog::cluster::{Cluster, ClusterError, ClusterState, Home};
-use serde_json::{Value, json};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Home, Service};
+use klog::types::BrokerId;
+use serde::Serialize;
 
-use super::super::services::Target;
 use super::service::HostPort;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
 use crate::output::Output;
-
-const HEADERS: [&str; 4] = ["service", "action", "address", "detail"];
+use crate::output::report::{self, Row as _};
 
 pub struct Summary {
     pub rows: Vec<Row>,
@@ -27,14 +26,40 @@ pub struct Row {
     /// `started`, `replaced` or `skipped`.
     pub action: &'static str,
     /// What runs in place of the service, and its planned address.
-    pub target: Option<(Target, String)>,
+    pub target: Option<(Replacement, String)>,
     pub detail: String,
+}
+
+/// What klog runs in place of a service.
+#[derive(Clone, Copy)]
+pub enum Replacement {
+    Node(BrokerId),
+    Service(Service),
+}
+
+/// A [`Row`] as it is printed.
+#[derive(Serialize)]
+pub struct ServiceRow<'a> {
+    service: &'a str,
+    action: &'static str,
+    address: Option<&'a str>,
+    detail: &'a str,
+}
+
+impl report::Row for ServiceRow<'_> {
+    const HEADERS: &'static [&'static str] = &["service", "action", "address", "detail"];
+
+    fn cells(&self) -> Vec<String> {
+        [self.service, self.action, self.address.unwrap_or("-"), self.detail]
+            .map(str::to_owned)
+            .to_vec()
+    }
 }
 
 impl Summary {
     /// Fails if a port is in use.
     pub fn check_ports(&self, home: &Home) -> Result<(), Failure> {
-        self.ports.iter().try_for_each(|(port, service)| {
+        for (port, service) in &self.ports {
             let failure = |error: ClusterError| {
                 let Failure { code, message, .. } = Failure::from(error);
                 Failure::failed(code, format!("{}: {message}", port.location)).hint(
@@ -42,54 +67,53 @@ impl Summary {
                      with --port auto",
                 )
             };
-            home.check_port(port.number, &format!("service '{service}'")).map_err(failure)
-        })
+            home.check_port(port.number, &format!("service '{service}'")).map_err(failure)?;
+        }
+        Ok(())
     }
 
     /// Replaces the planned addresses with those of the running cluster.
     pub fn set_addresses(&mut self, home: &Home, state: &ClusterState) {
         for (target, address) in self.rows.iter_mut().filter_map(|row| row.target.as_mut()) {
             match *target {
-                Target::Service(service) => {
+                Replacement::Service(service) => {
                     *address = home.service_url(service).unwrap_or_default()
                 }
-                Target::Node(id) => {
+                Replacement::Node(id) => {
                     let Ok(node) = state.node(id) else { continue };
                     let published = state
                         .published_listeners(node)
                         .into_iter()
                         .map(|listener| listener.address());
-                    *address = (!self.is_secured)
-                        .then(|| node.address())
-                        .into_iter()
-                        .chain(published)
-                        .collect::<Vec<_>>()
-                        .join(" ");
+                    let mut addresses = Vec::new();
+                    if !self.is_secured {
+                        addresses.push(node.address());
+                    }
+                    addresses.extend(published);
+                    *address = addresses.join(" ");
                 }
             }
         }
     }
 
-    pub fn json(&self) -> Value {
-        let object = |row: &Row| {
-            let address = row.target.as_ref().map(|(_, address)| address);
-            json!({ "service": row.service, "action": row.action, "address": address, "detail": row.detail })
-        };
-        self.rows.iter().map(object).collect()
+    pub fn service_rows(&self) -> Vec<ServiceRow<'_>> {
+        self.rows
+            .iter()
+            .map(|row| ServiceRow {
+                service: &row.service,
+                action: row.action,
+                address: row.target.as_ref().map(|(_, address)| address.as_str()),
+                detail: &row.detail,
+            })
+            .collect()
     }
 
     /// Prints the table. If a script reads stdout for the broker addresses, the table goes to
     /// stderr.
     pub fn print(&self, out: Output) -> io::Result<()> {
-        let cells = |row: &Row| {
-            let address = row.target.as_ref().map_or("-", |(_, address)| address.as_str());
-            [row.service.as_str(), row.action, address, row.detail.as_str()]
-                .map(str::to_owned)
-                .to_vec()
-        };
-        let rows: Vec<Vec<String>> = self.rows.iter().map(cells).collect();
+        let rows: Vec<Vec<String>> = self.service_rows().iter().map(ServiceRow::cells).collect();
         if out.dry_run || io::stdout().is_terminal() && !out.quiet {
-            return out.table(&HEADERS, &rows);
+            return out.table(ServiceRow::HEADERS, &rows);
         }
         let width = |column: usize| {
             rows.iter()
@@ -100,9 +124,9 @@ impl Summary {
         };
         let service = width(0);
         let address = width(2);
-        rows.iter().for_each(|row| {
-            out.info(format!("{:service$}  {:8}  {:address$}  {}", row[0], row[1], row[2], row[3]))
-        });
+        for row in &rows {
+            out.info(format!("{:service$}  {:8}  {:address$}  {}", row[0], row[1], row[2], row[3]));
+        }
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 
 use super::super::shell::construct_end;
 use super::super::variables::name_len;
-use super::{Reader, SEPARATOR, STEP_WORK, UNKNOWN};
+use super::state::{Reader, SEPARATOR, STEP_WORK, UNKNOWN};
 
 /// The most numbers that `seq` or `{1..N}` yields.
 const RANGE_MAX: u32 = 10_000;
@@ -13,15 +13,19 @@ impl Reader<'_> {
     pub(super) fn fields(&mut self, words: &[String]) -> Vec<String> {
         let mut fields = Vec::new();
         let mut pending = words.iter().rev().cloned().collect::<Vec<_>>();
-        while let Some(word) = pending.pop().filter(|word| self.spend(word.len())) {
-            match braces(&word)
-                .filter(|(_, items, _)| self.spend(items.len() * (word.len() + STEP_WORK)))
-            {
-                Some((before, items, after)) => {
-                    pending.extend(items.iter().rev().map(|item| format!("{before}{item}{after}")))
-                }
-                None => fields.extend(self.expand(&word, true)),
+        while let Some(word) = pending.pop() {
+            if !self.spend(word.len()) {
+                break;
             }
+            if let Some((before, items, after)) = braces(&word) {
+                let is_within_limits = self.spend(items.len() * (word.len() + STEP_WORK));
+                if is_within_limits {
+                    pending.extend(items.iter().rev().map(|item| format!("{before}{item}{after}")));
+                    continue;
+                }
+            }
+            let expanded = self.expand(&word, true);
+            fields.extend(expanded);
         }
         fields
     }
@@ -46,7 +50,11 @@ impl Reader<'_> {
         let mut is_quoted = false;
         let has_quotes = word.contains(['"', '\'']);
         self.depth += 1;
-        while let Some(first) = word.chars().next().filter(|_| self.spend(1)) {
+        while let Some(first) = word.chars().next() {
+            if !self.spend(1) {
+                break;
+            }
+
             let construct = || {
                 &word[..word
                     .ceil_char_boundary(construct_end(word.as_bytes(), 0, 0).unwrap_or(word.len()))]
@@ -76,10 +84,8 @@ impl Reader<'_> {
                     } else {
                         construct()
                     };
-                    let value = self
-                        .substitute(used)
-                        .filter(|value| self.spend(value.len()))
-                        .unwrap_or(UNKNOWN.to_owned());
+                    let value = self.substitute(used);
+                    let value = self.spend_on(value);
                     let separators =
                         if splits && !is_quoted { self.separators() } else { String::new() };
                     text += &value.replace(|c| separators.contains(c), SEPARATOR);
@@ -135,6 +141,7 @@ impl Reader<'_> {
                 None if name_len(name) > 0 => (name, "0".to_owned(), modifier),
                 None => return None,
             };
+
         let value = match (self.variables.get(name), index.as_str()) {
             (None, _) => None,
             (Some(items), "@") => Some(items.clone()),
@@ -148,17 +155,21 @@ impl Reader<'_> {
             // The image may define a variable that the file does not.
             return value;
         }
-        if let Some(first) = modifier
-            .strip_prefix(':')
-            .and_then(|first| first.parse::<usize>().ok())
-            .filter(|_| text.starts_with("@:"))
+
+        if text.starts_with("@:")
+            && let Some(first) =
+                modifier.strip_prefix(':').and_then(|first| first.parse::<usize>().ok())
         {
             // `${@:2}` is the parameters from the second on. `${@:+2}` also parses as a number.
-            let skipped = first.checked_sub(1).filter(|_| !modifier.contains('+'))?;
+            if modifier.contains('+') {
+                return None;
+            }
+            let skipped = first.checked_sub(1)?;
             return value.map(|items| {
                 items.split(SEPARATOR).skip(skipped).collect::<Vec<_>>().join(SEPARATOR)
             });
         }
+
         let operators = [":-", ":=", ":+", ":?", "-", "?", "%%", "%", "##", "#", "//"];
         let (operator, operand) = operators
             .into_iter()
@@ -170,7 +181,11 @@ impl Reader<'_> {
         }
         match operator {
             ":-" => set.or(Some(operand)),
-            ":=" => Some(set.unwrap_or(operand)).inspect(|value| self.set(name, value)),
+            ":=" => {
+                let value = set.unwrap_or(operand);
+                self.set(name, &value);
+                Some(value)
+            }
             "-" => value.or(Some(operand)),
             ":+" => Some(set.map(|_| operand).unwrap_or_default()),
             ":?" | "?" => value,
@@ -183,8 +198,10 @@ impl Reader<'_> {
 fn edit(value: &str, operator: &str, pattern: &str) -> Option<String> {
     let literal = if operator.starts_with('%') {
         pattern.strip_suffix('*')
+    } else if operator == "//" {
+        None
     } else {
-        pattern.strip_prefix('*').filter(|_| operator != "//")
+        pattern.strip_prefix('*')
     };
     if literal.unwrap_or(pattern).contains(['*', '?', '[', '\0']) {
         return None;

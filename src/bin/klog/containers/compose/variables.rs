@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use klog::config::{Settings, text};
 
-use super::{error_at, location};
+use super::location::{error_at, location};
 use crate::error::Failure;
 
 /// The size limit of each file.
@@ -67,25 +67,28 @@ impl Variables {
     /// Counts a value against the project's size limit.
     pub fn spend(&self, bytes: usize) -> Result<(), String> {
         self.spent_bytes.set(self.spent_bytes.get().saturating_add(bytes + VALUE_BYTES));
-        match self.spent_bytes.get() <= PROJECT_BYTES_MAX {
-            true => Ok(()),
-            false => Err(format!(
+        if self.spent_bytes.get() > PROJECT_BYTES_MAX {
+            return Err(format!(
                 "the project exceeds {} MiB with its aliases and variables expanded",
                 PROJECT_BYTES_MAX >> 20
-            )),
+            ));
         }
+        Ok(())
     }
 
     /// Reads a text file of the project, within the size limits.
     pub fn read(&self, path: &Path) -> Result<String, Failure> {
-        let text = read_start(path).and_then(|bytes| {
-            if bytes.len() as u64 > FILE_BYTES_MAX {
-                return Err(io::Error::other("the file exceeds the limit of 1 MiB"));
-            }
-            self.spend(bytes.len()).map_err(io::Error::other)?;
-            text::decode(&bytes)
-        });
-        text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+        self.read_limited(path)
+            .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+    }
+
+    fn read_limited(&self, path: &Path) -> io::Result<String> {
+        let bytes = read_start(path)?;
+        if bytes.len() as u64 > FILE_BYTES_MAX {
+            return Err(io::Error::other("the file exceeds the limit of 1 MiB"));
+        }
+        self.spend(bytes.len()).map_err(io::Error::other)?;
+        text::decode(&bytes)
     }
 
     /// Replaces the references in `text`. Adds to `unset` the variables that have neither a value
@@ -109,9 +112,10 @@ impl Variables {
             expanded += before;
             let (name, modifier, rest) = match after.strip_prefix('{') {
                 Some(braced) => {
-                    let end = closing_brace(braced)
-                        .filter(|_| name_len(braced) > 0 && depth < NESTING_MAX)
-                        .ok_or(SYNTAX)?;
+                    if name_len(braced) == 0 || depth >= NESTING_MAX {
+                        return Err(SYNTAX.to_owned());
+                    }
+                    let end = closing_brace(braced).ok_or(SYNTAX)?;
                     let (name, modifier) = braced[..end].split_at(name_len(braced));
                     (name, modifier, &braced[end + 1..])
                 }
@@ -125,6 +129,7 @@ impl Variables {
                 }
             };
             text = rest;
+
             let value = self.get(name).or(fallback.get(name).map(String::as_str));
             // With a colon, an empty variable counts as unset.
             let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
@@ -166,6 +171,7 @@ impl Variables {
             if statement.is_empty() || statement.starts_with('#') {
                 continue;
             }
+
             let invalid = |reason: &str| error_at(&location(path, line), reason);
             let statement = statement
                 .strip_prefix("export")
@@ -178,6 +184,7 @@ impl Variables {
             if !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
                 return Err(invalid("expected NAME=VALUE"));
             }
+
             let template = match written.map(str::trim_start) {
                 None => self.get(name).map(|value| value.replace('$', "$$")),
                 Some(quoted) if quoted.starts_with(['"', '\'']) => {
@@ -247,8 +254,11 @@ pub fn name_len(text: &str) -> usize {
 /// `text` starts after an opening brace.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 1;
-    text.bytes().position(|byte| {
+    for (position, byte) in text.bytes().enumerate() {
         depth += i32::from(byte == b'{') - i32::from(byte == b'}');
-        depth == 0
-    })
+        if depth == 0 {
+            return Some(position);
+        }
+    }
+    None
 }

@@ -48,11 +48,14 @@ pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Li
         .into_iter()
         .find(|all| !all.is_empty())
         .unwrap_or_else(|| legacy("host.name", "port"));
-    let advertised = match advertised.is_empty() {
-        true if has_legacy_address => legacy("advertised.host.name", "advertised.port"),
-        true => bound.clone(),
-        false => advertised,
+    let advertised = if !advertised.is_empty() {
+        advertised
+    } else if has_legacy_address {
+        legacy("advertised.host.name", "advertised.port")
+    } else {
+        bound.clone()
     };
+
     let is_named =
         |key: &str, name: &str| items_of(settings, key).any(|own| own.eq_ignore_ascii_case(name));
     let mut listeners = Vec::new();
@@ -66,7 +69,8 @@ pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Li
         let is_internal = !is_local
             && (["", "0.0.0.0"].contains(&host.as_str()) || service.host_names.contains(&host));
         // Applications end up at the advertised port, whichever port of the container it leads to.
-        let as_advertised = port.and_then(|port| service.published(port)).filter(|_| !is_internal);
+        let as_advertised =
+            if is_internal { None } else { port.and_then(|port| service.published(port)) };
         let published = as_advertised.or(mapped);
         let audience = match &published {
             Some(published) if is_local && Some(published.number) == port => Audience::Host,
@@ -85,6 +89,7 @@ pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Li
             audience,
         });
     }
+
     listeners.sort_by_key(|listener| is_named("inter.broker.listener.name", &listener.name));
     if listeners.is_empty() {
         Err("listeners has no listener for clients".to_owned())

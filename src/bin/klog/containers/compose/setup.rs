@@ -77,6 +77,7 @@ impl Setup {
                 self.warnings.insert(service.error_at(location, &reason).message);
             }
         }
+
         for path in service.mounts.files() {
             if path.extension().is_some_and(|extension| extension != "sh" && extension != "bash") {
                 continue;
@@ -106,6 +107,7 @@ impl Setup {
         let separator = separator.map_or(",", |separator| {
             if separator.contains("\\n") { "\n" } else { separator.as_str() }
         });
+
         for entry in list
             .trim_matches(['"', '\''])
             .split(separator)
@@ -138,8 +140,11 @@ impl Setup {
         for command in &script.commands {
             let words: Vec<&str> =
                 command.iter().map(|word| word.trim()).filter(|word| !word.is_empty()).collect();
-            problems.extend(self.add_command(service, &words, &mut contribution).err());
+            if let Err(problem) = self.add_command(service, &words, &mut contribution) {
+                problems.push(problem);
+            }
         }
+
         if script.skipped.iter().any(|text| mentions_setup(text)) {
             problems.push("it uses shell syntax that klog does not read".to_owned());
         }
@@ -172,6 +177,7 @@ impl Setup {
                     .to_owned(),
             );
         }
+
         contribution.is_incomplete = !problems.is_empty();
         for problem in problems {
             let reason = format!(
@@ -208,6 +214,7 @@ impl Setup {
                 Ok(())
             };
         };
+
         let arguments = Arguments::parse(&words[start + 1..]);
         let partitions = arguments.last("partitions p");
         let configs = arguments.all("config");
@@ -222,10 +229,10 @@ impl Setup {
                 if arguments.has("replica-assignment") {
                     return Err("--replica-assignment is not supported".to_owned());
                 }
-                let name = arguments
-                    .last("topic")
-                    .filter(|_| !operands.iter().any(|word| word.contains(UNKNOWN)))
-                    .ok_or(NOT_KNOWN)?;
+                if operands.iter().any(|word| word.contains(UNKNOWN)) {
+                    return Err(NOT_KNOWN.to_owned());
+                }
+                let name = arguments.last("topic").ok_or(NOT_KNOWN)?;
                 self.create(name, partitions, arguments.last("replication-factor"), &configs)?;
                 contribution.topics.insert(name.to_owned());
             }
@@ -236,28 +243,7 @@ impl Setup {
                 self.delete(&Vec::from_iter(arguments.last("topic")), contribution)
             }
             ("kafka-configs", _) if arguments.has("alter") => {
-                let lists = arguments.all("add-config");
-                let kind = arguments.last("entity-type").unwrap_or(if arguments.has("user") {
-                    "users"
-                } else {
-                    "topics"
-                });
-                let name = arguments.last("entity-name topic user").unwrap_or(UNKNOWN);
-                match kind {
-                    "topics" => self.alter(
-                        name,
-                        None,
-                        &lists.iter().flat_map(|list| split_configs(list)).collect::<Vec<_>>(),
-                    )?,
-                    "users" if lists.concat().contains("SCRAM") => {
-                        self.add_user(name, scram_field(&lists.concat(), "password"), contribution)?
-                    }
-                    _ => {
-                        return Err(format!(
-                            "it changes the configs of {kind}; use 'klog config' or 'klog quota'"
-                        ));
-                    }
-                }
+                self.alter_configs(&arguments, contribution)?;
             }
             ("kafka-storage", _) => {
                 for user in arguments.all("add-scram S") {
@@ -270,15 +256,18 @@ impl Setup {
             }
             ("rpk", ["topic", "create", names @ ..]) => {
                 let mut configs = arguments.all("topic-config c");
-                configs
-                    .extend(arguments.has("compact").then(|| "cleanup.policy=compact".to_owned()));
+                if arguments.has("compact") {
+                    configs.push("cleanup.policy=compact".to_owned());
+                }
                 for name in if names.is_empty() { &[UNKNOWN][..] } else { names } {
                     self.create(name, partitions, arguments.last("replicas r"), &configs)?;
                     contribution.topics.insert((*name).to_owned());
                 }
             }
             ("rpk", ["topic", "alter-config", names @ ..]) => {
-                names.iter().try_for_each(|name| self.alter(name, None, &arguments.all("set s")))?
+                for name in names {
+                    self.alter(name, None, &arguments.all("set s"))?;
+                }
             }
             ("rpk", ["topic", "delete", names @ ..]) => self.delete(names, contribution),
             ("rpk", ["cluster", "config", "set", key, value]) => {
@@ -313,6 +302,37 @@ impl Setup {
                 return Err("rpk topic add-partitions is not supported".to_owned());
             }
             _ => {}
+        }
+        Ok(())
+    }
+
+    /// Applies `kafka-configs --alter`.
+    fn alter_configs(
+        &mut self,
+        arguments: &Arguments<'_>,
+        contribution: &mut Contribution,
+    ) -> Result<(), String> {
+        let lists = arguments.all("add-config");
+        let kind = arguments.last("entity-type").unwrap_or(if arguments.has("user") {
+            "users"
+        } else {
+            "topics"
+        });
+        let name = arguments.last("entity-name topic user").unwrap_or(UNKNOWN);
+        match kind {
+            "topics" => self.alter(
+                name,
+                None,
+                &lists.iter().flat_map(|list| split_configs(list)).collect::<Vec<_>>(),
+            )?,
+            "users" if lists.concat().contains("SCRAM") => {
+                self.add_user(name, scram_field(&lists.concat(), "password"), contribution)?
+            }
+            _ => {
+                return Err(format!(
+                    "it changes the configs of {kind}; use 'klog config' or 'klog quota'"
+                ));
+            }
         }
         Ok(())
     }
@@ -372,9 +392,9 @@ impl Setup {
     fn configs(&mut self, topic: &str, assignments: &[String]) -> Result<Settings, String> {
         let mut configs = Settings::new();
         for assignment in assignments {
-            let Some((key, value)) =
-                assignment.split_once('=').filter(|_| !assignment.contains(UNKNOWN))
-            else {
+            let known =
+                if assignment.contains(UNKNOWN) { None } else { assignment.split_once('=') };
+            let Some((key, value)) = known else {
                 return Err(format!("topic '{topic}' has a config that is not a known KEY=VALUE"));
             };
             if config::key(Scope::Topic, key).is_none() {
@@ -426,10 +446,8 @@ impl<'a> Arguments<'a> {
                 arguments.options.push(option);
             } else {
                 let is_switch = SWITCHES.split(' ').any(|switch| switch == name);
-                arguments.options.push((
-                    name,
-                    words.next_if(|next| !is_switch && !next.starts_with("--")).unwrap_or_default(),
-                ));
+                let value = words.next_if(|next| !is_switch && !next.starts_with("--"));
+                arguments.options.push((name, value.unwrap_or_default()));
             }
         }
         arguments

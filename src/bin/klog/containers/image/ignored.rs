@@ -43,7 +43,11 @@ impl Ignored {
             own("plain.sasl.jaas.config").is_some()
                 || mechanisms.is_some_and(|list| !list.to_ascii_uppercase().contains("PLAIN"))
         });
-        if !sasl.is_empty() && is_redundant && config.settings.remove(JAAS).is_some() {
+        if sasl.is_empty() || !is_redundant {
+            return;
+        }
+
+        if config.settings.remove(JAAS).is_some() {
             self.names.insert(JAAS.to_owned());
         }
     }
@@ -54,6 +58,7 @@ impl Ignored {
         self.check_client_properties(config)?;
         let settings = &config.settings;
         let mut warnings = Vec::new();
+
         if self.has_zookeeper() && config.cluster.is_none() {
             let fix = "for a cluster, set controller.quorum.voters=1@HOST:PORT,… and \
                  KLOG_CLUSTER_SECRET on every node";
@@ -68,6 +73,7 @@ impl Ignored {
                 ))
                 .hint(fix));
             }
+
             // Kafka's default replication factor for offsets is 3, so a single broker has to set
             // it, unless its image does.
             if config.node_id.get() > 1
@@ -83,6 +89,7 @@ impl Ignored {
             }
             warnings.push(format!("klog does not use ZooKeeper, so this broker runs alone; {fix}"));
         }
+
         self.names.extend(self.foreign.into_keys());
         self.names.extend(
             settings.keys().filter(|name| start_key(name).is_some_and(Key::is_ignored)).cloned(),

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use klog::config::text;
 
-use super::error_at;
+use super::location::error_at;
 use super::service::Service;
 use super::variables::{Variables, read_start};
 use super::yaml::{self, Merge, Node, Source, Value};
@@ -98,6 +98,7 @@ impl Project {
                     .as_deref()
                     .or(paths.first().and_then(|first| first.parent()))
                     .unwrap_or(directory);
+
                 let inherited = Variables::clone(variables);
                 let variables = Rc::new(
                     match include.get("env_file").filter(|files| !files.items().is_empty()) {
@@ -105,9 +106,9 @@ impl Project {
                         None => inherited.with_defaults_from(own)?,
                     },
                 );
-                paths
-                    .iter()
-                    .try_for_each(|path| self.add_file(path, own, &variables, depth + 1))?;
+                for path in &paths {
+                    self.add_file(path, own, &variables, depth + 1)?;
+                }
             }
             self.documents.push(document);
         }
@@ -126,7 +127,9 @@ impl Project {
                         &format!("the project has more than {SERVICES_MAX} services"),
                     ));
                 }
-                all.extend((index == all.len()).then(|| (name.as_str(), Vec::new())));
+                if index == all.len() {
+                    all.push((name.as_str(), Vec::new()));
+                }
                 let layers = &mut all[index].1;
                 if definition.merge != Merge::Extend {
                     layers.clear();
@@ -136,13 +139,14 @@ impl Project {
                 }
             }
         }
+
         let profiles: Vec<&str> =
             klog::config::items(self.variables.get("COMPOSE_PROFILES").unwrap_or_default())
                 .collect();
-        let defined = all.iter().filter(|(_, layers)| !layers.is_empty());
-        let services = defined
-            .map(|(name, layers)| Service::read(name, layers, &self.documents, &profiles))
-            .collect();
+        let mut services = Vec::new();
+        for (name, layers) in all.iter().filter(|(_, layers)| !layers.is_empty()) {
+            services.push(Service::read(name, layers, &self.documents, &profiles));
+        }
         // A service that exceeds the limit leaves all later ones unread.
         self.variables.spend(0).map_err(Failure::usage)?;
         Ok(services)
@@ -171,6 +175,7 @@ fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String
             }
         }
     }
+
     let of_directory = directory.file_name().unwrap_or_default().to_string_lossy();
     let names = [variables.get(NAME_VARIABLE).unwrap_or_default(), &in_files, &of_directory];
     let name = names.into_iter().find(|name| !name.is_empty()).unwrap_or_default();
@@ -223,10 +228,12 @@ fn add_layers(
             Some(path) => yaml::read(&path, path.parent().unwrap_or(&path), &source.variables)?,
             None => vec![document.clone()],
         };
+
         let base = documents.iter().find_map(|document| {
             Some((services_in(document).iter().find(|(own, _)| *own == name)?, document))
         });
-        let Some(((_, base), document)) = base.filter(|_| depth < NESTING_MAX) else {
+        let base = if depth < NESTING_MAX { base } else { None };
+        let Some(((_, base), document)) = base else {
             return Err(error_at(
                 &extends.location(),
                 &format!("cannot extend service '{name}': it does not exist, or extends itself"),

@@ -11,7 +11,7 @@ use super::role::arguments_of;
 use super::script::{Script, UNKNOWN};
 use super::service::Service;
 use super::setup::{Arguments, Setup};
-use crate::cmd::serve::container::Container;
+use crate::containers::image::container::Container;
 use crate::error::Failure;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -90,6 +90,7 @@ impl Broker {
                 "klog cannot load {class} ({AUTHORIZER}); it has only Kafka's authorizer"
             ))));
         }
+
         let users = settings
             .get("sasl.scram.initial.users")
             .into_iter()
@@ -153,6 +154,7 @@ impl Broker {
             has_tls && name.starts_with("ssl.")
                 || has_sasl && [MECHANISMS, PLAIN_USERS].contains(&name.as_str())
         });
+
         let fail = |reason: String| self.service.blame(Failure::usage(reason));
         for (name, path) in configs
             .iter_mut()
@@ -165,6 +167,7 @@ impl Broker {
                 .display()
                 .to_string();
         }
+
         // OAUTHBEARER would fetch keys from an address in the file.
         let is_supported = |name: &&str| {
             matches!(LoginMechanism::of_name(name), Some(LoginMechanism::Password(_)))
@@ -190,25 +193,23 @@ impl Broker {
 fn variables(service: &Service, script: &Script, setup: &mut Setup) -> Settings {
     let mut variables = service.environment.clone();
     variables.extend(script.exports.clone());
-    variables.retain(|name, value| {
+
+    let mut kept = Settings::new();
+    for (name, mut value) in variables {
         if name.ends_with("LISTENERS") {
-            *value = value.replace(UNKNOWN, "unknown");
+            value = value.replace(UNKNOWN, "unknown");
         }
         let needs_command =
             name.starts_with("KAFKA_") && value.contains(UNKNOWN) || name.ends_with("_COMMAND");
         if needs_command && name != "HOSTNAME_COMMAND" && name != "PORT_COMMAND" {
             let location =
-                service.variable_locations.get(name).unwrap_or(&service.command_location);
-            setup.warnings.insert(
-                service
-                    .error_at(
-                        location,
-                        &format!("{name} is ignored, because klog runs no commands"),
-                    )
-                    .message,
-            );
+                service.variable_locations.get(&name).unwrap_or(&service.command_location);
+            let reason = format!("{name} is ignored, because klog runs no commands");
+            setup.warnings.insert(service.error_at(location, &reason).message);
         }
-        !needs_command && !name.starts_with("KAFKA_CREATE_TOPICS")
-    });
-    variables
+        if !needs_command && !name.starts_with("KAFKA_CREATE_TOPICS") {
+            kept.insert(name, value);
+        }
+    }
+    kept
 }

@@ -1,0 +1,13 @@
+//! Names a line of a project in messages.
+
+use std::path::Path;
+
+use crate::error::Failure;
+
+pub fn location(path: &Path, line: usize) -> String {
+    format!("{}, line {line}", path.display())
+}
+
+pub fn error_at(location: &str, reason: &str) -> Failure {
+    Failure::usage(format!("{location}: {reason}"))
+}
