@@ -51,7 +51,11 @@ impl PageError {
     }
 
     pub fn json(&self) -> Value {
-        json!({ "title": self.title, "error": self.message, "retry": self.status == StatusCode::SERVICE_UNAVAILABLE })
+        json!({
+            "title": self.title,
+            "error": self.message,
+            "retry": self.status == StatusCode::SERVICE_UNAVAILABLE,
+        })
     }
 
     fn of_client(error: &ClientError, message: String) -> PageError {

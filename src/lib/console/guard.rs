@@ -82,13 +82,10 @@ impl Guard {
     /// Removes the path prefix, unless the proxy has. Returns a redirect for the bare prefix, from
     /// which relative links would leave it.
     fn remove_prefix(&self, request: &mut Request) -> Option<Response> {
-        let rest = request
-            .uri()
-            .path_and_query()?
-            .as_str()
-            .strip_prefix(self.prefix())
-            .filter(|_| !self.prefix().is_empty())?
-            .to_owned();
+        if self.prefix().is_empty() {
+            return None;
+        }
+        let rest = request.uri().path_and_query()?.as_str().strip_prefix(self.prefix())?.to_owned();
         if rest.is_empty() || rest.starts_with('?') {
             return Some(Redirect::to(&format!("{}/{rest}", self.prefix())).into_response());
         }
@@ -105,49 +102,60 @@ impl Guard {
             return Ok(Some(redirect));
         }
         self.check_source(request)?;
-        let path = request.uri().path();
-        if let Some(token) = self.token().filter(|_| !pages::is_static_file(path)) {
-            let is_valid = |given: Option<&str>| {
-                given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into())
-            };
-            let query = request.uri().query().unwrap_or_default().split('&');
-            if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
-                let rest =
-                    query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
-                let location =
-                    format!("{}{}?{rest}", root_of(path), path.trim_start_matches(['/', '\\']));
-                let secure = if self.is_https { "; Secure" } else { "" };
-                let cookie = format!(
-                    "{}{token}; Path={}/; HttpOnly; SameSite=Lax{secure}",
-                    self.cookie_prefix,
-                    self.prefix()
-                );
-                return Ok(Some(
-                    ([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?')))
-                        .into_response(),
-                ));
-            }
-            let [cookies, authorization] = ["cookie", "authorization"]
-                .map(|name| header_text(request.headers(), name).unwrap_or_default());
-            let has_cookie = cookies
-                .split(';')
-                .any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
-            // The scheme is case-insensitive (RFC 9110, section 11.1).
-            let bearer = authorization
-                .split_once(' ')
-                .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-            if !has_cookie && !is_valid(bearer.map(|(_, given)| given.trim())) {
-                let message = "Open the URL that 'klog console' printed when it started, or enter \
-                     the token from that URL.";
-                return Err(PageError::new(
-                    StatusCode::UNAUTHORIZED,
-                    "A valid token is required",
-                    message,
-                ));
-            }
+        if let Some(token) = self.token()
+            && !pages::is_static_file(request.uri().path())
+            && let Some(redirect) = self.check_token(request, token)?
+        {
+            return Ok(Some(redirect));
         }
         if self.read_only && !request.method().is_safe() {
             return Err(PageError::forbidden("this console is read-only"));
+        }
+        Ok(None)
+    }
+
+    /// Fails unless the request has the token. For a token in the URL, returns the redirect that
+    /// sets the cookie.
+    fn check_token(&self, request: &Request, token: &str) -> Result<Option<Response>> {
+        let path = request.uri().path();
+        let is_valid = |given: Option<&str>| {
+            given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into())
+        };
+        let query = request.uri().query().unwrap_or_default().split('&');
+        if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
+            let rest =
+                query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
+            let location =
+                format!("{}{}?{rest}", root_of(path), path.trim_start_matches(['/', '\\']));
+            let secure = if self.is_https { "; Secure" } else { "" };
+            let cookie = format!(
+                "{}{token}; Path={}/; HttpOnly; SameSite=Lax{secure}",
+                self.cookie_prefix,
+                self.prefix()
+            );
+            return Ok(Some(
+                ([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?')))
+                    .into_response(),
+            ));
+        }
+
+        let [cookies, authorization] = ["cookie", "authorization"]
+            .map(|name| header_text(request.headers(), name).unwrap_or_default());
+        let has_cookie = cookies
+            .split(';')
+            .any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
+        // The scheme is case-insensitive (RFC 9110, section 11.1).
+        let bearer = authorization
+            .split_once(' ')
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        if !has_cookie && !is_valid(bearer.map(|(_, given)| given.trim())) {
+            let message = "Open the URL that 'klog console' printed when it started, or enter \
+                 the token from that URL.";
+            return Err(PageError::new(
+                StatusCode::UNAUTHORIZED,
+                "A valid token is required",
+                message,
+            ));
         }
         Ok(None)
     }
@@ -160,6 +168,7 @@ impl Guard {
                  address, or start it with its public URL";
             return Err(PageError::forbidden(message));
         }
+
         let is_own_origin = match get("origin") {
             // A proxy may have replaced the Host header. Pages cannot set Sec-Fetch-Site.
             Some(_) if get("sec-fetch-site").as_deref() == Some("same-origin") => true,
@@ -171,6 +180,7 @@ impl Guard {
                 .is_some_and(|(_, host)| Some(host) == get("host").as_deref()),
             None => request.method().is_safe(),
         };
+
         // Other sites may link to a page, but may not load anything in the background.
         let is_embedded =
             matches!(get("sec-fetch-site").as_deref(), Some("cross-site" | "same-site"))

@@ -95,7 +95,9 @@ impl Series {
     fn push(&mut self, value: Option<f64>) {
         let now = Instant::now();
         self.0.retain(|(at, _)| now - *at < WINDOW);
-        self.0.extend(value.map(|value| (now, value)));
+        if let Some(value) = value {
+            self.0.push_back((now, value));
+        }
     }
 
     /// Returns `(seconds ago, value)` pairs, oldest first.
@@ -142,6 +144,7 @@ async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
             dir.partitions.iter().map(|replica| ((Some(dir.broker), &replica.tp), replica.bytes)),
         );
     }
+
     let mut records = None;
     let mut bytes = None;
     let add = |total: Option<f64>, rate: Option<f64>| {
@@ -154,10 +157,12 @@ async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
             sample.end.update(now, watermarks.of(&tp).map(|(_, end)| end.get()));
             sample.size.update(now, sizes.get(&(partition.leader, &tp)).copied());
             if !topic.internal {
-                (records, bytes) = (add(records, sample.end.rate), add(bytes, sample.size.rate));
+                records = add(records, sample.end.rate);
+                bytes = add(bytes, sample.size.rate);
             }
         }
     }
+
     samples.records.push(records);
     samples.bytes.push(bytes);
     Ok(())

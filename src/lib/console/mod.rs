@@ -150,12 +150,11 @@ struct Console {
 impl Console {
     /// Returns the shared client, for short requests.
     async fn client(&self) -> Result<&Client, ClientError> {
-        match self.client.get() {
-            Some(client) => Ok(client),
-            None => Client::connect_with(self.config.client.clone(), &self.config.options)
-                .await
-                .map(|client| self.client.get_or_init(|| client)),
+        if let Some(client) = self.client.get() {
+            return Ok(client);
         }
+        let client = Client::connect_with(self.config.client.clone(), &self.config.options).await?;
+        Ok(self.client.get_or_init(|| client))
     }
 
     /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when

@@ -89,7 +89,8 @@ pub fn detail(bytes: Option<&[u8]>, style: Style) -> Value {
             json!({ "kind": "json", "spans": json_spans(text) })
         }
         Some(text) => {
-            json!({ "kind": "text", "text": text.split('\n').map(visible).collect::<Vec<_>>().join("\n"), "truncated": truncated })
+            let lines: Vec<_> = text.split('\n').map(visible).collect();
+            json!({ "kind": "text", "text": lines.join("\n"), "truncated": truncated })
         }
         None => json!({ "kind": "hex", "text": hex_dump(shown), "truncated": truncated }),
     }

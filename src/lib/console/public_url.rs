@@ -19,8 +19,10 @@ impl FromStr for PublicUrl {
 
     fn from_str(text: &str) -> Result<PublicUrl, String> {
         let invalid = || "expected a URL such as https://ops.example.com/kafka".to_owned();
-        let uri: Uri =
-            text.parse().ok().filter(|_| !text.contains(['@', '?', '#'])).ok_or_else(invalid)?;
+        if text.contains(['@', '?', '#']) {
+            return Err(invalid());
+        }
+        let uri: Uri = text.parse().map_err(|_| invalid())?;
         let (scheme, default_port) = match uri.scheme_str() {
             Some("http") => ("http", ":80"),
             Some("https") => ("https", ":443"),
@@ -36,6 +38,7 @@ impl FromStr for PublicUrl {
                 "the path may contain only names of letters, digits, '.', '-' and '_'".to_owned()
             );
         }
+
         // A proxy may or may not remove the prefix, so the console's own paths must not start with
         // it.
         if let Some(first) =
@@ -45,6 +48,7 @@ impl FromStr for PublicUrl {
                 "the console itself uses the path /{first}: choose another prefix"
             ));
         }
+
         Ok(PublicUrl {
             origin: format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(&host)),
             prefix: prefix.to_owned(),

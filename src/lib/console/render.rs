@@ -16,13 +16,19 @@ use crate::types::visible;
 const UNKNOWN: &str = "–";
 
 macro_rules! templates {
-    ($($name:ident)*) => { &[$((stringify!($name), include_str!(concat!("templates/", stringify!($name), ".html")))),*] };
+    ($($name:ident)*) => {
+        &[$((
+            stringify!($name),
+            include_str!(concat!("templates/", stringify!($name), ".html")),
+        )),*]
+    };
 }
 
 const TEMPLATES: &[(&str, &str)] = templates!(
-    document layout ui error rejection cluster topics topic_create topic_layout topic_partitions topic_consumers topic_manage
-    records record_search record_rows record produce redrive groups group_table group group_reset schemas subject schema_register
-    broker_layout configs config users user acls acl_add
+    document layout ui error rejection cluster topics topic_create topic_layout topic_partitions
+    topic_consumers topic_manage records record_search record_rows record produce redrive groups
+    group_table group group_reset schemas subject schema_register broker_layout configs config users
+    user acls acl_add
 );
 
 static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
@@ -155,8 +161,8 @@ pub fn compact(number: f64) -> String {
 fn scaled(mut number: f64, units: [&str; 5]) -> String {
     let mut unit = 0;
     while number >= 999.5 && unit + 1 < units.len() {
-        number = number / 1000.0;
-        unit = unit + 1;
+        number /= 1000.0;
+        unit += 1;
     }
     let decimals = usize::from(number < 100.0);
     format!("{}{}", format!("{number:.decimals$}").trim_end_matches(".0"), units[unit])

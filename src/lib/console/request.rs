@@ -38,12 +38,8 @@ impl PageRequest {
         self.params
             .extend(Query::<Params>::try_from_uri(&parts.uri).map_err(PageError::invalid)?.0);
         if parts.method == Method::POST {
-            self.params.extend(
-                Form::<Params>::from_request(Request::from_parts(parts, body), &())
-                    .await
-                    .map_err(PageError::invalid)?
-                    .0,
-            );
+            let form = Form::<Params>::from_request(Request::from_parts(parts, body), &()).await;
+            self.params.extend(form.map_err(PageError::invalid)?.0);
         }
         Ok(())
     }

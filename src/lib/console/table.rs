@@ -37,7 +37,8 @@ pub fn arrange(
     rows: Vec<Value>,
     total: usize,
 ) -> Result<(Vec<Value>, Value)> {
-    let ((page, pager), mut rows) = (page_of(request, total)?, sorted(request, rows));
+    let (page, pager) = page_of(request, total)?;
+    let mut rows = sorted(request, rows);
     if rows.len() == total {
         rows = rows.drain(page).collect();
     }

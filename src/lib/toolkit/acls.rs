@@ -85,6 +85,7 @@ fn check_operations(
             known.join(", ")
         )));
     }
+
     if let Some((kind, _)) = resources
         .iter()
         .find(|(kind, _)| !operations.iter().any(|operation| applies_to(*operation, *kind)))
@@ -120,6 +121,7 @@ fn reject_unmatchable(
             name.split(['\\', '*']).next().unwrap_or_default()
         )));
     }
+
     let mut users = principals.iter().filter_map(|principal| principal.strip_prefix(USER_PREFIX));
     if let Some(user) =
         users.find(|user| user.is_empty() || pattern(user).1 == PatternType::Prefixed)
@@ -129,6 +131,7 @@ fn reject_unmatchable(
         ))
         .hint("repeat --user for each user, or use --user '*' for all users"));
     }
+
     for (_, name) in
         resources.iter().filter(|(kind, name)| *kind == ResourceKind::Topic && *name != ANY)
     {
@@ -143,6 +146,7 @@ fn reject_unmatchable(
             ToolError::invalid(error.to_string()).hint("repeat --topic for each topic")
         })?;
     }
+
     if host != ANY && host.parse::<IpAddr>().is_err() {
         let error = ToolError::invalid(format!("invalid host '{host}': expected an IP address"));
         return Err(

@@ -110,9 +110,13 @@ impl From<ClientError> for ToolError {
 impl fmt::Display for ToolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
-        let first = self.client_error().filter(|_| f.alternate()).and_then(Error::source);
-        std::iter::successors(first, |&cause| cause.source())
-            .try_for_each(|cause| write!(f, ": {cause}"))
+        if f.alternate() {
+            let first = self.client_error().and_then(Error::source);
+            for cause in std::iter::successors(first, |&cause| cause.source()) {
+                write!(f, ": {cause}")?;
+            }
+        }
+        Ok(())
     }
 }
 

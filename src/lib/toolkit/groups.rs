@@ -55,17 +55,15 @@ impl GroupState {
     /// Describes a group and fetches its offsets. A missing group is not an error; see
     /// [`Self::exists`].
     pub async fn fetch(admin: &Admin, group: &str) -> Result<GroupState, ClientError> {
-        GroupState::with_offsets(admin, admin.describe_group(group).await?).await
+        let info = admin.describe_group(group).await?;
+        GroupState::with_offsets(admin, info).await
     }
 
     /// Fetches the offsets of a group that is already described.
     pub async fn with_offsets(admin: &Admin, info: GroupInfo) -> Result<GroupState, ClientError> {
         if info.kind != GroupKind::Share {
-            return Ok(GroupState {
-                committed: admin.group_offsets(&info.group, None).await?,
-                info,
-                share: BTreeMap::new(),
-            });
+            let committed = admin.group_offsets(&info.group, None).await?;
+            return Ok(GroupState { committed, info, share: BTreeMap::new() });
         }
         let share = match admin.share_group_offsets(&info.group).await {
             // Kafka 4.0 lists share groups but cannot report their offsets.
@@ -94,7 +92,9 @@ impl GroupState {
     pub fn rows(&self, lags: &LagSnapshot) -> Vec<PartitionLag<'_>> {
         let mut members: BTreeMap<&TopicPartition, Vec<&GroupMember>> = BTreeMap::new();
         for member in &self.info.members {
-            member.assigned.iter().for_each(|tp| members.entry(tp).or_default().push(member));
+            for tp in &member.assigned {
+                members.entry(tp).or_default().push(member);
+            }
         }
         let row = |tp: TopicPartition| PartitionLag {
             committed: self.committed.get(&tp),
@@ -130,11 +130,9 @@ impl GroupState {
         let mut group = self.clone();
         group.committed.retain(|tp, _| topics.contains(&tp.topic));
         group.share.retain(|tp, _| topics.contains(&tp.topic));
-        group
-            .info
-            .members
-            .iter_mut()
-            .for_each(|member| member.assigned.retain(|tp| topics.contains(&tp.topic)));
+        for member in &mut group.info.members {
+            member.assigned.retain(|tp| topics.contains(&tp.topic));
+        }
         group
     }
 
@@ -165,6 +163,7 @@ impl GroupState {
                  end of the log at {end}{others}; choose a new offset with 'klog group reset'"
             ));
         }
+
         let held_back: u64 =
             self.committed.iter().map(|(tp, at)| lags.held_back(tp, at.offset)).sum();
         let excluded = match total {
@@ -208,6 +207,7 @@ pub async fn readers(
     for (broker, error) in errors {
         reporter.warn(&format!("cannot list the groups of broker {broker}: {error}"));
     }
+
     let mut names: Vec<String> = listed.into_iter().map(|listing| listing.group).collect();
     names.sort();
     let mut groups = Vec::new();
@@ -219,6 +219,7 @@ pub async fn readers(
             }
         }
     }
+
     let lags = fetch_lags(client, &Vec::from_iter(&groups), reporter).await?;
     let mut readers = Vec::new();
     for group in &groups {
@@ -234,11 +235,9 @@ pub async fn readers(
                 .find(|(name, _)| name == topic)
                 .map(|(_, lag)| *lag)
                 .or(is_subscribed.then(TotalLag::default));
-            readers.extend(lag.map(|lag| TopicReader {
-                topic: topic.clone(),
-                info: group.info.clone(),
-                lag,
-            }));
+            if let Some(lag) = lag {
+                readers.push(TopicReader { topic: topic.clone(), info: group.info.clone(), lag });
+            }
         }
     }
     readers.sort_by(|a, b| a.topic.cmp(&b.topic));
@@ -282,6 +281,8 @@ pub async fn fetch_lags(
             count_of(count as u64, "partition")
         ));
     }
-    groups.iter().for_each(|group| group.warn_about_lag(&lags, reporter));
+    for group in groups {
+        group.warn_about_lag(&lags, reporter);
+    }
     Ok(lags)
 }

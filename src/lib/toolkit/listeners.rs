@@ -45,6 +45,7 @@ impl Listeners {
                 parsed.clients.push((name.to_owned(), address.to_owned()));
             }
         }
+
         if parsed.clients.is_empty() {
             return Err(ToolError::invalid(format!("{key} has no listener for clients: '{list}'"))
                 .hint(
@@ -100,9 +101,10 @@ pub struct HostPort {
 
 /// Validates a bind address: `HOST:PORT`, or `fd:N` for an inherited socket.
 pub fn parse_listen_address(value: &str) -> Result<String, String> {
-    match value.starts_with("fd:") || parse_host_port(value).is_some() {
-        true => Ok(value.to_owned()),
-        false => Err(format!("invalid address '{value}': expected HOST:PORT")),
+    if value.starts_with("fd:") || parse_host_port(value).is_some() {
+        Ok(value.to_owned())
+    } else {
+        Err(format!("invalid address '{value}': expected HOST:PORT"))
     }
 }
 

@@ -8,6 +8,7 @@
 //! diagnostics to a [`Reporter`].
 
 pub mod acls;
+pub mod backward_search;
 mod cancellation;
 pub mod copy;
 mod endpoint;

@@ -83,7 +83,10 @@ impl Watermarks {
 
     /// Fails if any partition failed.
     pub fn require_all(mut self) -> Result<Watermarks, ClientError> {
-        self.failed.pop().map_or(Ok(self), |(_, error)| Err(error))
+        match self.failed.pop() {
+            Some((_, error)) => Err(error),
+            None => Ok(self),
+        }
     }
 
     /// Returns whether any partition ends before its end in `written`, which was fetched earlier.
@@ -152,6 +155,7 @@ pub async fn truncated_ends<'a>(
     if suspected.is_empty() {
         return Vec::new();
     }
+
     let request: Vec<_> = suspected.keys().map(|tp| ((*tp).clone(), OffsetSpec::Latest)).collect();
     let client = consumer.client();
     let listed = client

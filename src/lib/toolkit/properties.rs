@@ -96,7 +96,8 @@ fn unescaped(value: &str) -> String {
     let mut units = Vec::new();
     let mut letters = value.chars();
     while let Some(letter) = letters.next() {
-        let letter = match (letter == '\\').then(|| letters.next()).flatten() {
+        let escaped = if letter == '\\' { letters.next() } else { None };
+        let letter = match escaped {
             None => letter,
             Some('t') => '\t',
             Some('n') => '\n',

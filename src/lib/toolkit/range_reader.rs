@@ -2,8 +2,7 @@
 //!
 //! A range can end without a record at its last offset, because of transaction markers, compaction,
 //! retention or truncation. [`RangeReader`] detects the end in all these cases. Kafka reads only
-//! forwards, so `consume --tail` and the console read backwards by giving it successively earlier
-//! ranges.
+//! forwards, so [`backward_search`](super::backward_search) yields successively earlier ranges.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -100,9 +99,11 @@ impl RangeReader {
                     return Ok(Some(RangeEvent::Records { fetched, end }));
                 }
                 Some(Event::Failed { tp, error }) => self.fail(consumer, tp, error),
-                Some(Event::Remade(tps)) => tps
-                    .into_iter()
-                    .for_each(|tp| self.fail(consumer, tp.clone(), ClientError::Remade { tp })),
+                Some(Event::Remade(tps)) => {
+                    for tp in tps {
+                        self.fail(consumer, tp.clone(), ClientError::Remade { tp });
+                    }
+                }
                 // Only group members get these.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}
                 None => {
@@ -129,13 +130,9 @@ impl RangeReader {
     /// Finds ranges that ended without a record: a truncation can move the end, and retention can
     /// move the position past it.
     async fn check_ends(&mut self, consumer: &Consumer, reporter: &dyn Reporter) {
-        for (tp, end) in offsets::truncated_ends(
-            reporter,
-            consumer,
-            self.ends.iter().map(|(tp, end)| (tp, *end)),
-        )
-        .await
-        {
+        let ends = self.ends.iter().map(|(tp, end)| (tp, *end));
+        let truncated = offsets::truncated_ends(reporter, consumer, ends).await;
+        for (tp, end) in truncated {
             self.ends.insert(tp.clone(), end);
             self.pending.push_back(RangeEvent::Truncated { tp, end });
         }

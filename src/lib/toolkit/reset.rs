@@ -50,6 +50,7 @@ impl ResetTarget {
         if text == "current" {
             return Ok(ResetTarget::Current);
         }
+
         let invalid = || {
             ToolError::invalid(format!("invalid offset '{text}' for --to")).hint(
                 "use earliest, latest, current, N, +N, -N, @TIME (such as @2026-12-01), file:FILE \
@@ -125,6 +126,7 @@ impl ResetPlan {
                 .collect_map(),
             ResetTarget::Group(other) => fetch_offsets(&admin, other).await?,
         };
+
         let is_position = matches!(target, ResetTarget::Offset(_));
         let tps: Vec<TopicPartition> = match &scope {
             Some(scope) => {
@@ -133,6 +135,7 @@ impl ResetPlan {
             None => sources.keys().cloned().collect(),
         };
         let mut ends = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?;
+
         // An unavailable partition is optional if it was not selected and the group has never used
         // it.
         for (_, error) in ends.failed.extract_if(.., |(tp, _)| {
@@ -140,6 +143,7 @@ impl ResetPlan {
         }) {
             reporter.warn(&format!("{error}; skipping this partition"));
         }
+
         let ends = ends.require_all()?;
         // The likely causes are a timestamp without its @, and offsets from another cluster.
         let beyond: Vec<_> = ends
@@ -153,6 +157,7 @@ impl ResetPlan {
                 list_of(beyond)
             ));
         }
+
         let offsets: GroupOffsets = if let ResetTarget::Offset(expr) = target {
             offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect_map()
         } else {
@@ -166,6 +171,7 @@ impl ResetPlan {
         if offsets.is_empty() {
             return Err(nothing_to_reset(&group, target, topics));
         }
+
         // An export lacks the partitions that had no committed offset at the time.
         let planned_topics = BTreeSet::from_iter(offsets.keys().map(|tp| &tp.topic));
         let siblings =
@@ -210,6 +216,7 @@ impl ResetPlan {
                 .alter_share_group_offsets(group, &Vec::from_iter(self.offsets.clone()))
                 .await;
         }
+
         let mut commits: Vec<_> = self
             .offsets
             .iter()
@@ -222,6 +229,7 @@ impl ResetPlan {
                 commits.push((tp.clone(), at.clone()));
             }
         }
+
         let retention = commits
             .iter()
             .any(|(_, at)| owner(at) == Some(CheckpointOwner::Mirror))
@@ -232,6 +240,7 @@ impl ResetPlan {
                  not a group member and will overwrite this reset"
             ));
         }
+
         let (mut results, _) =
             admin.commit_group_offsets_preferring(group, &commits, retention).await?;
         results.retain(|(tp, result)| result.is_err() || self.offsets.contains_key(tp));

@@ -26,7 +26,9 @@ impl RetentionCheck {
         let new: Vec<_> = routes.filter(|(source, _)| !self.0.contains_key(*source)).collect();
         let described = try_describe(to, new.iter().map(|(_, target)| *target));
         for ((source, _), entries) in new.into_iter().zip(described) {
-            self.0.extend(entries.map(|entries| (source.clone(), retention_ms(&entries))));
+            if let Some(entries) = entries {
+                self.0.insert(source.clone(), retention_ms(&entries));
+            }
         }
     }
 
@@ -51,12 +53,18 @@ impl RetentionCheck {
         if self.0.get_mut(key).is_some_and(|cached| !cached.as_mut().is_some_and(is_expired)) {
             return None;
         }
+
         // A cached value may be stale.
         let kept = self.0.entry(key.clone()).or_default();
         *kept = fetch(to);
-        let ms = kept
-            .take_if(is_expired)
-            .filter(|ms| from.and_then(fetch).is_none_or(|source_ms| *ms < source_ms))?;
+        let ms = kept.take_if(is_expired)?;
+        if let Some(from) = from {
+            let source_ms = fetch(from);
+            if source_ms.is_some_and(|source_ms| ms >= source_ms) {
+                return None;
+            }
+        }
+
         let target = to.1;
         let time = format_time(oldest.0);
         Some(format!(

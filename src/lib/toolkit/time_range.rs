@@ -108,14 +108,16 @@ pub async fn find_ends(
     while !reader.is_done() {
         match reader.next(&mut consumer, reporter).await? {
             Some(RangeEvent::Records { fetched, .. }) => {
-                if let Some(search) = searches.get_mut(fetched.tp())
-                    && search.examine(&fetched, end_ms)?.is_break()
-                {
+                let Some(search) = searches.get_mut(fetched.tp()) else { continue };
+                let flow = search.examine(&fetched, end_ms)?;
+                if flow.is_break() {
                     reader.finish(&mut consumer, fetched.tp());
                 }
             }
             Some(RangeEvent::Truncated { tp, end }) => {
-                _ = searches.entry(tp).and_modify(|search| search.offsets.end = end)
+                if let Some(search) = searches.get_mut(&tp) {
+                    search.offsets.end = end;
+                }
             }
             Some(RangeEvent::Failed { error, was_finished, .. })
                 if !was_finished || matches!(error, ClientError::Remade { .. }) =>

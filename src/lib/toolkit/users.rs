@@ -83,8 +83,10 @@ pub async fn delete(
     let wanted = only.map_or(Mechanism::ALL.to_vec(), |only| vec![only]);
     for (index, &mechanism) in wanted.iter().enumerate() {
         // Delete even a credential that was not listed, because the broker's metadata may be stale.
-        let existed = !dry_run
-            && match admin.alter_user(user, &[CredentialChange::Delete(mechanism)]).await {
+        let mut existed = false;
+        if !dry_run {
+            let deleted = admin.alter_user(user, &[CredentialChange::Delete(mechanism)]).await;
+            existed = match deleted {
                 Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => false,
                 // Each request deletes one mechanism, so others may remain.
                 Err(error) => {
@@ -97,7 +99,10 @@ pub async fn delete(
                 }
                 Ok(()) => true,
             };
-        removed.extend((existed || has(mechanism)).then_some(mechanism));
+        }
+        if existed || has(mechanism) {
+            removed.push(mechanism);
+        }
     }
     Ok(removed)
 }

@@ -69,13 +69,12 @@ impl TopicWait {
         let identity = |info: &TopicInfo| {
             (info.id, Vec::from_iter(info.partitions.iter().map(|partition| partition.epoch)))
         };
-        if self
-            .counted_in
-            .replace(info.clone())
-            .is_some_and(|old| identity(&old) != identity(&info))
-        {
-            (self.count, self.positions) = (0, BTreeMap::new());
+        let previous = self.counted_in.replace(info.clone());
+        if previous.is_some_and(|old| identity(&old) != identity(&info)) {
+            self.count = 0;
+            self.positions.clear();
         }
+
         let range = |tp: &TopicPartition| {
             let (start, end) = stable.of(tp)?;
             Some((
@@ -95,7 +94,8 @@ impl TopicWait {
                     self.positions.insert(fetched.tp().clone(), fetched.next_offset());
                 }
                 Some(RangeEvent::Records { .. } | RangeEvent::Truncated { .. }) => {
-                    (self.count, self.positions) = (0, BTreeMap::new());
+                    self.count = 0;
+                    self.positions.clear();
                     return Ok(vec![
                         "the log was truncated while its records were counted".to_owned(),
                     ]);
@@ -104,14 +104,14 @@ impl TopicWait {
                 None => (),
             }
         }
+
         if self.count >= self.wanted {
             return Ok(Vec::new());
         }
         let mut missing =
             vec![format!("it has {} of {}", self.count, count_of(self.wanted, "record"))];
-        if stable.holds_back(
-            &Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?,
-        ) {
+        let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?;
+        if stable.holds_back(&written) {
             missing.push("more may be behind an open transaction".to_owned());
         }
         Ok(missing)
@@ -186,6 +186,7 @@ impl GroupWait {
                 count_of(wanted as u64, "member")
             ));
         }
+
         if self.wanted_members.is_none() || !self.topics.is_empty() {
             let topics =
                 if self.topics.is_empty() { topics_of(&group) } else { self.topics.clone() };
@@ -195,7 +196,8 @@ impl GroupWait {
                 let _ =
                     tokio::time::timeout(BEST_EFFORT_TIMEOUT, self.take_all_targets(&client)).await;
             }
-            missing.extend(self.check_offsets(consumer, &group, &topics, reporter).await?);
+            let behind = self.check_offsets(consumer, &group, &topics, reporter).await?;
+            missing.extend(behind);
         }
         Ok(if group.exists() { missing } else { vec!["it does not exist".to_owned()] })
     }
@@ -211,11 +213,8 @@ impl GroupWait {
                 .map(|partition| topic.tp(partition))
         });
         let tps: Vec<_> = led.collect();
-        self.targets.extend(
-            Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted)
-                .await?
-                .end_offsets(),
-        );
+        let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?;
+        self.targets.extend(written.end_offsets());
         Ok(())
     }
 
@@ -238,6 +237,7 @@ impl GroupWait {
                 Err(error) => return Err(error),
             }
         }
+
         self.partitions = tps.len();
         if tps.is_empty() {
             return Ok(if missing.is_empty() {
@@ -246,6 +246,7 @@ impl GroupWait {
                 missing
             });
         }
+
         let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted)
             .await?
             .require_all()?;
@@ -274,6 +275,7 @@ impl GroupWait {
                 behind.push((tp, committed, target, stable_end));
             }
         }
+
         self.find_pending(consumer, unread, reporter).await?;
         for (tp, committed, target, stable_end) in behind {
             match committed {

@@ -90,6 +90,7 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
             kind.name()
         )));
     }
+
     // The form has a set of checkboxes for each resource type.
     let operations = request
         .all(kind.name())
@@ -120,6 +121,7 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
             command.flag("--from", host).switch("--deny", permission == Permission::Deny),
         );
     }
+
     if permission == Permission::Deny && !request.has("confirmed") {
         let sentences =
             Vec::from_iter(added.iter().map(|acl| visible(&acl.to_string()))).join("\n");
@@ -131,6 +133,7 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
             "on",
         );
     }
+
     let results = request.console.dedicated_client().await?.admin().create_acls(&added).await?;
     let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
     if let Some(error) = errors.first() {
@@ -144,23 +147,15 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
 }
 
 pub async fn remove(request: &PageRequest) -> Result<Response> {
-    let found = request
-        .console
-        .client()
-        .await?
-        .admin()
-        .describe_acls()
-        .await?
-        .into_iter()
-        .find(|acl| id_of(acl) == request.text("id"));
+    let listed = request.console.client().await?.admin().describe_acls().await?;
+    let found = listed.into_iter().find(|acl| id_of(acl) == request.text("id"));
     let acl = found.ok_or_else(|| PageError::not_found("this ACL no longer exists"))?;
     let sentence = visible(&acl.to_string());
     if !request.has("confirmed") {
         return render::confirm(format!("Remove this ACL?\n\n{sentence}"), "on");
     }
-    for (_, removed) in
-        request.console.dedicated_client().await?.admin().delete_acls(&[acl]).await?
-    {
+    let admin = request.console.dedicated_client().await?.admin();
+    for (_, removed) in admin.delete_acls(&[acl]).await? {
         removed?;
     }
     render::message(format!("Removed the ACL: {sentence}"))

@@ -37,7 +37,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let records = console.history.samples().records.points();
     let bytes = console.history.samples().bytes.points();
     let latest = |points: &[(f64, f64)]| {
-        points.last().map(|(_, value)| *value).filter(|_| unreachable.is_none())
+        if unreachable.is_some() { None } else { points.last().map(|(_, value)| *value) }
     };
     let context = json!({
         "command": request.command("top"),
@@ -48,8 +48,14 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "topics_count": cluster.topics.values().filter(|topic| !topic.internal).count(),
         "health": Health::of(cluster.topics.values()),
         "nodes": table::sorted(request, nodes(console, &cluster)),
-        "records": { "latest": latest(&records), "svg": chart::area(&records, CHART_WIDTH, render::compact)? },
-        "bytes": { "latest": latest(&bytes), "svg": chart::area(&bytes, CHART_WIDTH, render::size)? },
+        "records": {
+            "latest": latest(&records),
+            "svg": chart::area(&records, CHART_WIDTH, render::compact)?,
+        },
+        "bytes": {
+            "latest": latest(&bytes),
+            "svg": chart::area(&bytes, CHART_WIDTH, render::size)?,
+        },
     });
     render::page(request, "cluster", context)
 }
@@ -83,17 +89,20 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
                 || state.hidden.contains(&id.get())
                 || state.delays.contains_key(&id.get())
         });
-        let actions = process.filter(|_| !console.config.read_only).map(|state| {
+        let controllable = if console.config.read_only { None } else { process };
+        let actions = controllable.map(|state| {
             [
                 (if state.lives() { "kill" } else { "start" }, true),
                 (if state == State::Paused { "resume" } else { "pause" }, state.lives()),
                 (if has_fault { "heal" } else { "isolate" }, has_fault || state.lives()),
             ]
         });
+        let address =
+            broker.map(|broker| broker.address.clone()).or(node.map(|node| node.address()));
         json!({
             "id": id.get(),
             "state": state,
-            "address": broker.map(|broker| broker.address.clone()).or(node.map(|node| node.address())),
+            "address": address,
             "rack": broker.and_then(|broker| broker.rack.as_ref()),
             "leaders": partitions().filter(|partition| partition.leader == Some(id)).count(),
             "in_sync": partitions().filter(|partition| partition.in_sync.contains(&id)).count(),
@@ -135,6 +144,7 @@ async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<Comm
         .arg("--quiet")
         .env(VARIABLE, home.folder())
         .env_remove(TOKEN_VARIABLE);
+
     let output = process.stdin(Stdio::null()).output().await.map_err(PageError::internal)?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -146,6 +156,7 @@ async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<Comm
             reason.trim_start_matches("klog: ")
         )));
     }
+
     let has_name = Home::named(&home.name()).is_ok_and(|named| named.folder() == home.folder());
     let name = if has_name { home.name() } else { home.folder().display().to_string() };
     Ok(args

@@ -64,13 +64,18 @@ async fn fetch(request: &PageRequest) -> Result<(Vec<ConfigEntry>, Value)> {
         let brokers = Vec::from_iter(brokers.iter().map(|id| id.get()));
         (
             ConfigResource::broker(broker),
-            json!({ "command": command, "path": "configs", "broker": broker.get(), "brokers": brokers }),
+            json!({
+                "command": command,
+                "path": "configs",
+                "broker": broker.get(),
+                "brokers": brokers,
+            }),
         )
     };
-    Ok((
-        request.console.client().await?.admin().configs_of(resource, request.has("config")).await?,
-        context,
-    ))
+
+    let admin = request.console.client().await?.admin();
+    let entries = admin.configs_of(resource, request.has("config")).await?;
+    Ok((entries, context))
 }
 
 async fn live_brokers(request: &PageRequest) -> Result<Vec<BrokerId>> {
@@ -92,6 +97,7 @@ pub async fn alter_topic(request: &PageRequest) -> Result<Response> {
             if request.has("unset") { "topic config unset" } else { "topic config set" };
         return render::preview(request.command(subcommand).arg(&topic).arg(argument_of(&change)));
     }
+
     let (entries, _) = fetch(request).await?;
     let needs_confirmation = !request.has("confirmed")
         && may_retain_less(policy_of(&entries), selected(request, &entries)?, &change.op);
@@ -126,22 +132,25 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
             command.flag("--broker", if is_for_node { request.text("broker") } else { "" }),
         );
     }
+
     let live = live_brokers(request).await?;
     let broker = selected_broker(request, &live)?;
-    let (resource, source, affected, scope) = match is_for_node {
-        true => (
+    let (resource, source, affected, scope) = if is_for_node {
+        (
             ConfigResource::broker(broker),
             ConfigSource::Broker,
             vec![broker],
             format!("node {broker}"),
-        ),
-        false => (
+        )
+    } else {
+        (
             ConfigResource { kind: ConfigKind::Broker, name: String::new() },
             ConfigSource::BrokerDefault,
             live,
             "all nodes".into(),
-        ),
+        )
     };
+
     let admin = request.console.dedicated_client().await?.admin();
     let entries = admin.configs_of(ConfigResource::broker(broker), true).await?;
     let entry = selected(request, &entries)?;
@@ -154,6 +163,7 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
             "enter the new value of {name}: the brokers do not reveal the current one"
         )));
     }
+
     let (may_delete, notes) = Box::pin(effects(&admin, &affected, &change, source)).await;
     let needs_confirmation = may_delete && !request.has("confirmed");
     admin.alter_configs(&resource, std::slice::from_ref(&change), needs_confirmation).await?;

@@ -36,6 +36,7 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     for (broker, error) in failed {
         warnings.warn(&format!("The groups of node {broker} are missing: {error}"));
     }
+
     let names: Vec<_> = listings
         .into_iter()
         .map(|listing| listing.group)
@@ -49,7 +50,12 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
         Err(error) => json!({ "name": name, "error": error.to_string() }),
     }));
     let (rows, pager) = table::arrange(request, rows, names.len())?;
-    let context = json!({ "command": request.command("group list"), "groups": rows, "pager": pager, "warnings": warnings.take() });
+    let context = json!({
+        "command": request.command("group list"),
+        "groups": rows,
+        "pager": pager,
+        "warnings": warnings.take(),
+    });
     render::page(request, "groups", context)
 }
 
@@ -57,14 +63,17 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
 pub async fn of_topic(request: &PageRequest) -> Result<Response> {
     let topic = topics::find(request).await?.name;
     let warnings = Warnings::default();
-    let readers = Box::pin(groups::readers(
-        request.console.client().await?,
-        std::slice::from_ref(&topic),
-        &warnings,
-    ))
-    .await?;
+    let client = request.console.client().await?;
+    let readers =
+        Box::pin(groups::readers(client, std::slice::from_ref(&topic), &warnings)).await?;
     let rows = readers.iter().map(|TopicReader { info, lag, .. }| {
-        json!({ "name": info.group, "kind": info.kind.as_str(), "state": info.state, "members": info.members_count(), "lag": lag.value() })
+        json!({
+            "name": info.group,
+            "kind": info.kind.as_str(),
+            "state": info.state,
+            "members": info.members_count(),
+            "lag": lag.value(),
+        })
     });
     let (rows, pager) = table::arrange(request, rows.collect(), readers.len())?;
     let command = request.command("topic describe").arg(&topic).switch("--groups", true);
@@ -90,6 +99,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             "clients": Vec::from_iter(row.members.iter().map(|member| &member.client_id)),
         })
     });
+
     let (partitions, pager) = table::arrange(request, partitions.collect(), rows.len())?;
     let points = request
         .console
@@ -99,13 +109,15 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         .get(&state.info.group)
         .map(Series::points)
         .unwrap_or_default();
+    let wide_chart = chart::area(&points, CHART_WIDTH, render::compact)?;
+    let narrow_chart = chart::area(&points, NARROW_CHART_WIDTH, render::compact)?;
     let context = json!({
         "command": request.command("group describe").arg(&state.info.group),
         "group": summary(&state, &lags),
         "members": table::sorted(request, state.info.members.iter().map(member).collect()),
         "partitions": partitions,
         "lag_max": rows.iter().filter_map(|row| row.lag).max(),
-        "svg": chart::area(&points, CHART_WIDTH, render::compact)? + chart::area(&points, NARROW_CHART_WIDTH, render::compact)?.as_str(),
+        "svg": wide_chart + narrow_chart.as_str(),
         "pager": pager,
         "warnings": warnings.take(),
     });
@@ -140,7 +152,13 @@ fn member(member: &GroupMember) -> Value {
     for tp in &member.assigned {
         assigned.entry(tp.topic.as_str()).or_default().insert(tp.partition.get());
     }
-    json!({ "id": member.id, "instance": member.instance_id, "client": member.client_id, "host": member.host, "assigned": assigned })
+    json!({
+        "id": member.id,
+        "instance": member.instance_id,
+        "client": member.client_id,
+        "host": member.host,
+        "assigned": assigned,
+    })
 }
 
 /// Deletes a group, unless it has committed offsets since the confirmation was requested.
@@ -152,6 +170,7 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
             "group '{name}' has active members: stop its consumers first"
         )));
     }
+
     let offsets =
         json!(Vec::from_iter(state.committed.iter().map(|(tp, at)| format!("{tp}:{}", at.offset))))
             .to_string();
@@ -162,19 +181,15 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
             &offsets,
         );
     }
+
     if request.text("confirmed") != offsets {
         return Err(PageError::conflict(format!(
             "group '{name}' has just committed offsets, so it was not deleted"
         )));
     }
-    for (_, deleted) in request
-        .console
-        .dedicated_client()
-        .await?
-        .admin()
-        .delete_groups(std::slice::from_ref(&state.info.group))
-        .await?
-    {
+
+    let admin = request.console.dedicated_client().await?.admin();
+    for (_, deleted) in admin.delete_groups(std::slice::from_ref(&state.info.group)).await? {
         deleted?;
     }
     render::done(format!("Deleted group {}", visible(name)), "/groups".to_owned())
@@ -195,8 +210,9 @@ pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
     if request.has("to") {
         match plan_reset(request, to, &warnings).await {
             Ok(planned) => {
-                (context["plan_json"], context["plan"]) =
-                    (json!(json!(planned).to_string()), json!(planned))
+                let plan = json!(planned);
+                context["plan_json"] = json!(plan.to_string());
+                context["plan"] = plan;
             }
             Err(error) => context["error"] = json!(error.message),
         }
@@ -225,10 +241,9 @@ async fn plan_reset(
         PageError::invalid(format!("invalid position '{to}': use {expected}"))
     })?;
     let client = request.console.dedicated_client().await?;
-    Ok(planned_offsets(
-        &Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings))
-            .await?,
-    ))
+    let plan =
+        Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings)).await?;
+    Ok(planned_offsets(&plan))
 }
 
 fn planned_offsets(plan: &ResetPlan) -> Vec<PlannedOffset> {
@@ -260,6 +275,7 @@ pub async fn reset(request: &PageRequest) -> Result<Response> {
             "the offsets have changed since the preview: preview the reset again",
         ));
     }
+
     let results = Box::pin(plan.apply(&client.admin(), &warnings)).await?;
     let errors: Vec<_> = results.iter().filter_map(|(_, result)| result.as_ref().err()).collect();
     if let Some(error) = errors.first() {
@@ -269,6 +285,7 @@ pub async fn reset(request: &PageRequest) -> Result<Response> {
             results.len()
         )));
     }
+
     render::done(
         [vec!["Reset the offsets".to_owned()], warnings.take()].concat().join("\n"),
         format!("/groups/show?name={}", encode(name)),

@@ -33,7 +33,9 @@ const FORM_BYTES_MAX: usize = 8 << 20;
 type Handler = for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Result<Response>>;
 
 macro_rules! routes {
-    ($($method:ident $path:literal => $handler:path,)*) => { &[$((MethodFilter::$method, $path, |request| Box::pin($handler(request)))),*] };
+    ($($method:ident $path:literal => $handler:path,)*) => {
+        &[$((MethodFilter::$method, $path, |request| Box::pin($handler(request)))),*]
+    };
 }
 
 /// Groups, subjects and users are named in the query, because a name such as `..` cannot be a path

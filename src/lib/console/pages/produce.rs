@@ -37,7 +37,12 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
                 |schema| json!({ "encoding": "schema", "text": "", "schema": schema }),
             )
         };
-        json!({ "key": field(key, None), "value": field(value, Some(b"")), "headers": [], "warnings": Vec::from_iter(warning) })
+        json!({
+            "key": field(key, None),
+            "value": field(value, Some(b"")),
+            "headers": [],
+            "warnings": Vec::from_iter(warning),
+        })
     };
     context["command"] = json!(request.command("produce").arg(&topic.name));
     context["has_registry"] = json!(request.console.config.registry.is_some());
@@ -63,6 +68,7 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
             record::HEADERS_MAX
         )));
     }
+
     let mut decoder = Decoder::new(&request.console, stored.topic, Formats::parse(request)?);
     let (shown, _) = decoder.decode(stored);
     let texts = [shown.key, shown.value]
@@ -77,8 +83,15 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
             if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
         let schema = topic_schemas::selector(decoded, bytes);
         let original = STANDARD.encode(bytes);
-        json!({ "encoding": "schema", "text": text, "schema": schema, "original": original, "digest": digest(&schema, &text) })
+        json!({
+            "encoding": "schema",
+            "text": text,
+            "schema": schema,
+            "original": original,
+            "digest": digest(&schema, &text),
+        })
     };
+
     let headers: Vec<_> = stored
         .headers
         .iter()
@@ -108,11 +121,13 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
             quote(&draft.envelope().to_string())
         ));
     }
+
     if !request.has("confirmed")
         && let Some(risk) = Box::pin(risk_of_text(request)).await?
     {
         return render::confirm(format!("{risk}\n\nProduce plain text anyway?"), "on");
     }
+
     let headers: Vec<_> =
         draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
     let record = NewRecord {
@@ -122,7 +137,10 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         timestamp: None,
         partition,
     };
-    let producer = Producer::new(&request.console.dedicated_client().await?, |_| {});
+    let producer = {
+        let client = request.console.dedicated_client().await?;
+        Producer::new(&client, |_| {})
+    };
     let (partition, stored) = producer.topic(&topic).await?.send(&record).await?;
     let offset =
         stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
@@ -148,7 +166,7 @@ async fn risk_of_text(request: &PageRequest) -> Result<Option<String>> {
             "The {part}s of {topic} have a schema. Its consumers may fail on a record without one."
         )
     });
-    Ok(risk.or(warning.filter(|_| is_text(RecordPart::Value))))
+    Ok(if is_text(RecordPart::Value) { risk.or(warning) } else { risk })
 }
 
 /// The record that the form describes.
@@ -197,6 +215,7 @@ impl Draft {
                 "name the {part} schema: SUBJECT[:VERSION] or id:N, then #MESSAGE for Protobuf"
             )));
         }
+
         let registry = request
             .console
             .config
@@ -207,6 +226,7 @@ impl Draft {
         Serializer::registered(registry, schema, Some(&part.subject(request.topic()?.as_str())))
             .and_then(|serializer| serializer.encode(text.as_bytes(), Scalars::Typed, &mut bytes))
             .map_err(|error| PageError::invalid(format!("cannot encode the {part}: {error}")))?;
+
         // The schema id is now in the payload, and consumers would prefer one in a header.
         self.headers.retain(|(name, _)| name != part.header().as_bytes());
         Ok(Some(bytes))

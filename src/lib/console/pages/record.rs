@@ -80,9 +80,11 @@ pub async fn download(request: &PageRequest) -> Result<Response> {
     let record = fetch(request).await?;
     let view = record.view(&[]);
     let part = request.text("part");
-    let bytes = [("key", view.key), ("value", view.value)]
-        .into_iter()
-        .find_map(|(name, bytes)| bytes.filter(|_| name == part));
+    let bytes = match part {
+        "key" => view.key,
+        "value" => view.value,
+        _ => None,
+    };
     let bytes = bytes.ok_or_else(|| PageError::not_found(format!("the record has no {part}")))?;
     Ok(render::download(
         &format!("{}-{}-{}.{part}", view.topic, view.partition, view.offset),

@@ -14,9 +14,9 @@ use crate::console::payload::{Preview, Style};
 use crate::console::render;
 use crate::console::request::PageRequest;
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
-use crate::console::scan::merge::{Merge, Order};
 use crate::console::scan::query::{RecordQuery, SELECTION, format_cursor, parse_cursor};
 use crate::console::scan::{self, Output, Scanner};
+use crate::toolkit::backward_search::{Order, Page};
 use crate::toolkit::format::csv_output::CsvWriter;
 use crate::toolkit::format::jsonl;
 use crate::toolkit::format::record::RecordView;
@@ -51,14 +51,12 @@ pub async fn scan(request: &PageRequest) -> Result<Response> {
     let query = RecordQuery::parse(request)?;
     let owned = request.clone();
     let limit = if request.has("tail") { TAIL_TIME_MAX } else { SEARCH_TIME_MAX };
-    let stream = move |output: &Output| {
-        stream_rows(&owned, &query, output).or_else(|error| send(output, &error.json()))
+    let stream = move |output: &Output| match stream_rows(&owned, &query, output) {
+        Ok(()) => Ok(()),
+        Err(error) => send(output, &error.json()),
     };
-    Ok((
-        [(header::CONTENT_TYPE, "application/x-ndjson")],
-        scan::spawn(&request.console, limit, stream).await?,
-    )
-        .into_response())
+    let body = scan::spawn(&request.console, limit, stream).await?;
+    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], body).into_response())
 }
 
 fn send(output: &Output, event: &Value) -> Result<()> {
@@ -80,33 +78,42 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
         let (ranges, unavailable) = output.wait(Box::pin(query.ranges(&scanner.client)))??;
         let unavailable = unavailable
             .map(|error| format!("The records of unavailable partitions are missing: {error}"));
-        let unread = ranges.iter().map(|(tp, range)| {
+        let mut unread = BTreeMap::new();
+        for (tp, range) in &ranges {
             let index = tp.partition.get();
             let end = range.end.get();
-            let start = range.start.get().max(shown_ends.insert(index, end).unwrap_or(0));
-            match (query.order, cursor.get(&index)) {
-                (_, None) => (index, start..end),
-                (Order::NewestFirst, Some(before)) => (index, start..end.min(*before)),
-                (Order::OldestFirst, Some(after)) => (index, start.max(*after)..end),
-            }
-        });
-        let mut merge = Merge::<Row>::new(unread.collect_map(), PAGE_LEN, query.order);
+            let shown_end = shown_ends.insert(index, end).unwrap_or(0);
+            let start = range.start.get().max(shown_end);
+            let range = match (query.order, cursor.get(&index)) {
+                (_, None) => start..end,
+                (Order::NewestFirst, Some(before)) => start..end.min(*before),
+                (Order::OldestFirst, Some(after)) => start.max(*after)..end,
+            };
+            unread.insert(index, range);
+        }
+
+        let mut page = Page::<Row>::new(unread, PAGE_LEN, query.order);
         let started = Instant::now();
-        let total = merge.unread_count();
+        let total = page.unread_count();
         let mut wanted = PAGE_LEN;
         loop {
-            let rows: Vec<Value> = std::iter::from_fn(|| merge.pop())
-                .take(wanted)
-                .map(|row| row.json(query.formats))
-                .collect();
+            let mut rows = Vec::new();
+            while rows.len() < wanted
+                && let Some(row) = page.pop()
+            {
+                rows.push(row.json(query.formats));
+            }
             wanted -= rows.len();
-            cursor.extend(merge.cursor());
-            let done = wanted == 0 || merge.is_finished() || started.elapsed() > SEARCH_TIME;
+            cursor.extend(page.cursor());
+            let done = wanted == 0 || page.is_finished() || started.elapsed() > SEARCH_TIME;
+
+            let context =
+                json!({ "topic": query.topic.as_str(), "formats": format_query, "rows": rows });
             let event = json!({
-                "rows": render::fragment("record_rows", &json!({ "topic": query.topic.as_str(), "formats": format_query, "rows": rows }))?,
-                "scanned": total - merge.unread_count(),
+                "rows": render::fragment("record_rows", &context)?,
+                "scanned": total - page.unread_count(),
                 "total": total,
-                "cursor": (!merge.is_finished()).then(|| format_cursor(&cursor)),
+                "cursor": (!page.is_finished()).then(|| format_cursor(&cursor)),
                 "warnings": Vec::from_iter(scanner.warnings().chain(unavailable.clone())),
                 "done": done,
                 "full": wanted == 0,
@@ -115,8 +122,9 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
             if done {
                 break;
             }
-            read_windows(&mut scanner, &mut merge, &ranges)?;
+            read_windows(&mut scanner, &mut page, &ranges)?;
         }
+
         if !request.has("tail") {
             return Ok(());
         }
@@ -125,19 +133,19 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
     }
 }
 
-fn read_windows(scanner: &mut Scanner<'_>, merge: &mut Merge<Row>, ranges: &Ranges) -> Result<()> {
+fn read_windows(scanner: &mut Scanner<'_>, page: &mut Page<Row>, ranges: &Ranges) -> Result<()> {
     let started = Instant::now();
-    let windows = merge.windows();
+    let windows = page.windows();
     let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
     let ranges = ranges
         .keys()
         .filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?)))
         .collect_map();
     let timestamps = scanner.read(ranges, &mut |view, _, results| {
-        merge.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
+        page.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
         Ok(())
     })?;
-    merge.complete(&windows, &timestamps, started.elapsed() < QUICK_ROUND);
+    page.complete(&windows, &timestamps, started.elapsed() < QUICK_ROUND);
     Ok(())
 }
 
@@ -207,10 +215,9 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
                 (None, Some(lines)) => chunk.extend(lines.bytes().chain([b'\n'])),
                 (Some(csv), None) => csv.write_record(&mut chunk, view),
                 (Some(csv), Some(lines)) => {
-                    lines
-                        .lines()
-                        .try_for_each(|line| csv.write_json(&mut chunk, line.as_bytes()))
-                        .map_err(PageError::invalid)?;
+                    for line in lines.lines() {
+                        csv.write_json(&mut chunk, line.as_bytes()).map_err(PageError::invalid)?;
+                    }
                 }
             }
             if chunk.len() < EXPORT_CHUNK_BYTES {
@@ -221,5 +228,6 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
         })?;
         output.send(chunk)
     };
-    Ok(render::download(&file_name, scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?))
+    let body = scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?;
+    Ok(render::download(&file_name, body))
 }

@@ -48,6 +48,7 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
     if !request.has("preview") {
         return render::page(request, "redrive", context);
     }
+
     let request = request.with("now", now_ms().to_string());
     let console = request.console.clone();
     let stream = move |output: &Output| {
@@ -59,16 +60,15 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         context["warnings"] = json!(warnings.take());
         output.send(render::html(&request, "redrive", context)?.into_bytes())
     };
-    Ok((
-        [(header::CONTENT_TYPE, "text/html; charset=utf-8")],
-        scan::spawn(&console, PLAN_TIME_MAX, stream).await?,
-    )
-        .into_response())
+    let body = scan::spawn(&console, PLAN_TIME_MAX, stream).await?;
+    Ok(([(header::CONTENT_TYPE, "text/html; charset=utf-8")], body).into_response())
 }
 
 fn describe(plan: &Redrive) -> Value {
+    let counts =
+        plan.counts.iter().map(|count| json!([count.target.as_str(), count.error, count.records]));
     json!({
-        "counts": Vec::from_iter(plan.counts.iter().map(|count| json!([count.target.as_str(), count.error, count.records]))),
+        "counts": Vec::from_iter(counts),
         "records": plan.records(),
         "already_sent": plan.already_sent,
         "held_back": plan.outcome_before_sending().held_back,
@@ -109,11 +109,8 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         });
         output.send(sent.unwrap_or_else(|error| error.json()).to_string().into_bytes())
     };
-    Ok((
-        [(header::CONTENT_TYPE, "application/json")],
-        scan::spawn(&request.console, PLAN_TIME_MAX, stream).await?,
-    )
-        .into_response())
+    let body = scan::spawn(&request.console, PLAN_TIME_MAX, stream).await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
 type PlanUser<'a> = dyn Fn(&Redrive, Endpoint<'_>) -> Result<Value> + 'a;
@@ -145,6 +142,7 @@ fn with_plan(
         again: request.has("again"),
         overwrite: request.has("overwrite"),
     };
+
     let mut config = request.console.operation_config();
     for (key, value) in CLIENT_PROPERTIES {
         config.set(key, value).map_err(ClientError::from)?;
@@ -153,6 +151,7 @@ fn with_plan(
     if matches!(config.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
         config.producer.partitioner = Partitioner::Murmur2;
     }
+
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -171,7 +170,9 @@ fn with_plan(
     };
     let plan = Redrive::plan(endpoint, params, Some(&mut selects), warnings)?;
     if request.has("q") {
-        scanner.warnings().for_each(|warning| warnings.warn(&warning));
+        for warning in scanner.warnings() {
+            warnings.warn(&warning);
+        }
     }
     use_plan(&plan, endpoint)
 }

@@ -26,6 +26,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let (page, pager) = table::page_of(request, topic.partitions.len())?;
     let partitions = &topic.partitions[page];
     let client = console.client().await?;
+
     // In this order, no in-sync replica appears to end before the high watermark.
     let watermarks = topology::watermarks(client, &[topic]).await;
     let current =
@@ -47,6 +48,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         row["size"] = json!(samples.partitions.get(&tp).and_then(|sample| sample.size.value()));
         rows.push(row);
     }
+
     let context = json!({
         "command": request.command("topic describe").arg(&name),
         "topic": topics::summary(console, topic, &watermarks),
@@ -100,6 +102,7 @@ fn picture(
         .chain(high_watermark)
         .max()
         .unwrap_or(0);
+
     // A logarithmic scale shows a lag of one record as well as one of millions.
     let percent =
         |offset: i64| (96.0 - 13.0 * ((newest - offset) as f64 + 1.0).log10()).max(2.0).round();
@@ -114,12 +117,14 @@ fn picture(
             "offline"
         };
         let end = last_known.get(key).copied();
+        let behind =
+            high_watermark.zip(end).map(|(high_watermark, end)| (high_watermark - end).max(0));
         json!({
             "node": broker.get(),
             "role": role,
             "end": end,
             "is_current": current.contains_key(key),
-            "behind": high_watermark.zip(end).map(|(high_watermark, end)| (high_watermark - end).max(0)),
+            "behind": behind,
             "percent": end.map_or(0.0, percent),
         })
     };

@@ -31,8 +31,15 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
         };
         let mut subjects = registry.latest_versions()?;
         subjects.retain(|latest| request.filter_matches(&latest.subject));
-        let (subjects, pager) = table::arrange(request, subjects.iter().map(summary).collect(), subjects.len())?;
-        render::page(request, "schemas", json!({ "command": command, "registry": registry.url(), "subjects": subjects, "pager": pager }))
+        let (subjects, pager) =
+            table::arrange(request, subjects.iter().map(summary).collect(), subjects.len())?;
+        let context = json!({
+            "command": command,
+            "registry": registry.url(),
+            "subjects": subjects,
+            "pager": pager,
+        });
+        render::page(request, "schemas", context)
     })
     .await
 }
@@ -41,16 +48,34 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
         let registry = registry_of(request)?;
         let subject = request.text("name");
-        let shown = registry.version(subject, request.number("version")?.map_or(Version::Latest, Version::Number))?;
-        let base = request.number("compare")?.map(|number| registry.version(subject, Version::Number(number))).transpose()?;
-        let get = |of: &SubjectVersion| request.registry_command("schema get").arg(format!("{subject}:{}", of.version));
+        let shown = registry.version(
+            subject,
+            request.number("version")?.map_or(Version::Latest, Version::Number),
+        )?;
+        let base = match request.number("compare")? {
+            Some(number) => Some(registry.version(subject, Version::Number(number))?),
+            None => None,
+        };
+        let versions = registry.versions(subject, false)?;
+        let compatibility = registry.compatibility(Some(subject)).ok();
+
+        let get = |of: &SubjectVersion| {
+            request.registry_command("schema get").arg(format!("{subject}:{}", of.version))
+        };
         let text = shown.text.clone().relative_to(&shown.subject);
-        let references = text.references.iter().map(|reference| (&reference.name, &reference.subject, reference.version));
+        let references = text
+            .references
+            .iter()
+            .map(|reference| (&reference.name, &reference.subject, reference.version));
+        let command = match &base {
+            Some(base) => format!("diff -u <({}) <({})", get(base), get(&shown)),
+            None => get(&shown).to_string(),
+        };
         let context = json!({
-            "command": base.as_ref().map_or_else(|| get(&shown).to_string(), |base| format!("diff -u <({}) <({})", get(base), get(&shown))),
+            "command": command,
             "schema": summary(&shown),
-            "versions": registry.versions(subject, false)?,
-            "compatibility": registry.compatibility(Some(subject)).ok(),
+            "versions": versions,
+            "compatibility": compatibility,
             "references": Vec::from_iter(references),
             "compare": base.as_ref().map(|base| base.version),
             "lines": diff(base.as_ref().unwrap_or(&shown), &shown),
@@ -64,12 +89,17 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 pub async fn register_form(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
         let registry = registry_of(request)?;
-        let mut context = json!({ "command": request.registry_command("schema register").arg("SUBJECT").arg("FILE") });
+        let command = request.registry_command("schema register").arg("SUBJECT").arg("FILE");
+        let mut context = json!({ "command": command });
         if request.has("name") {
             let text = registry.version(request.text("name"), Version::Latest)?.text;
-            let references = text.references.iter().map(|Reference { name, subject, version }| format!("{name}={subject}:{version}"));
+            let references = text
+                .references
+                .iter()
+                .map(|Reference { name, subject, version }| format!("{name}={subject}:{version}"));
             context["references"] = json!(Vec::from_iter(references).join("\n"));
-            context["type"] = json!(SCHEMA_TYPES.iter().find(|(_, kind)| *kind == text.schema_type).map(|(name, _)| name));
+            let known = SCHEMA_TYPES.iter().find(|(_, kind)| *kind == text.schema_type);
+            context["type"] = json!(known.map(|(name, _)| name));
             context["schema"] = json!(payload::indented(&text.schema));
         }
         render::page(request, "schema_register", context)
@@ -103,8 +133,10 @@ pub async fn register(request: &PageRequest) -> Result<Response> {
                 quote(request.text("schema"))
             ));
         }
-        let references =
-            lines.map(|line| parse_reference(registry, subject, line)).collect::<Result<_>>()?;
+        let mut references = Vec::new();
+        for line in lines {
+            references.push(parse_reference(registry, subject, line)?);
+        }
         let text =
             SchemaText { schema_type, schema: request.text("schema").to_owned(), references };
         let verdict = check(registry, subject, &text)?;
@@ -174,7 +206,12 @@ fn registry_of(request: &PageRequest) -> Result<&RegistryClient> {
 }
 
 fn summary(version: &SubjectVersion) -> Value {
-    json!({ "subject": version.subject, "version": version.version, "id": version.id, "type": version.text.schema_type.to_string() })
+    json!({
+        "subject": version.subject,
+        "version": version.version,
+        "id": version.id,
+        "type": version.text.schema_type.to_string(),
+    })
 }
 
 fn diff(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {
@@ -183,13 +220,14 @@ fn diff(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {
     let diff = Diff::compute(Algorithm::Myers, &InternedInput::new(old.as_str(), new.as_str()));
     let mut old = (0..).zip(old.lines()).peekable();
     let mut new = (0..).zip(new.lines());
-    let lines = std::iter::from_fn(|| {
-        if let Some((_, text)) = old.next_if(|(index, _)| diff.is_removed(*index)) {
-            return Some(json!({ "kind": "removed", "number": null, "text": text.trim_end() }));
+    let mut lines = Vec::new();
+    loop {
+        while let Some((_, text)) = old.next_if(|(index, _)| diff.is_removed(*index)) {
+            lines.push(json!({ "kind": "removed", "number": null, "text": text.trim_end() }));
         }
-        let (index, text) = new.next()?;
-        let kind = if old.next_if(|_| !diff.is_added(index)).is_some() { "same" } else { "added" };
-        Some(json!({ "kind": kind, "number": index + 1, "text": text.trim_end() }))
-    });
-    lines.collect()
+        let Some((index, text)) = new.next() else { return lines };
+        let unchanged = if diff.is_added(index) { None } else { old.next() };
+        let kind = if unchanged.is_some() { "same" } else { "added" };
+        lines.push(json!({ "kind": kind, "number": index + 1, "text": text.trim_end() }));
+    }
 }

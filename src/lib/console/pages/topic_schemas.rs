@@ -46,7 +46,8 @@ fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord
     let Some(registry) = &request.console.config.registry else {
         let has_header =
             headers.iter().any(|header| header.name == RecordPart::Value.header().as_bytes());
-        let has_prefix = matches!(recent.and_then(|view| view.value), Some([0, 0, a, b, c, _, ..]) if (a | b | c) != 0);
+        let value = recent.and_then(|view| view.value);
+        let has_prefix = matches!(value, Some([0, 0, a, b, c, _, ..]) if (a | b | c) != 0);
         let warning = "The topic's values seem to have a schema ID, but the console has no schema \
              registry to encode them with.";
         schemas.warning = (has_header || has_prefix).then(|| warning.to_owned());
@@ -65,6 +66,7 @@ fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord
             }
         }
     }
+
     if let Some(stored) = recent {
         let mut decoder = Decoder::new(&request.console, topic, Formats::AUTO);
         decoder.decode(&stored);

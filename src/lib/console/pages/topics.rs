@@ -45,14 +45,17 @@ pub fn summary(console: &Console, topic: &TopicInfo, watermarks: &Watermarks) ->
     let samples = console.history.samples();
     let tps = || topic.partitions.iter().map(|partition| topic.tp(partition));
     let health = Health::of([topic]);
+    let replication_factor =
+        topic.partitions.iter().map(|partition| partition.replicas.len()).min();
+    let records = tps().map(|tp| watermarks.of(&tp).map(|(start, end)| (end - start).get()));
     json!({
         "name": topic.name.as_str(),
         "internal": topic.internal,
         "health": health,
         "problems": health.offline + health.under_replicated,
         "partitions": topic.partitions.len(),
-        "replication_factor": topic.partitions.iter().map(|partition| partition.replicas.len()).min(),
-        "records": tps().map(|tp| watermarks.of(&tp).map(|(start, end)| (end - start).get())).sum::<Option<i64>>(),
+        "replication_factor": replication_factor,
+        "records": records.sum::<Option<i64>>(),
         "size": tps().map(|tp| samples.partitions.get(&tp)?.size.value()).sum::<Option<i64>>(),
         "rate": tps().map(|tp| samples.partitions.get(&tp)?.end.rate).sum::<Option<f64>>(),
     })
@@ -89,14 +92,15 @@ pub async fn create(request: &PageRequest) -> Result<Response> {
         topic.configs.insert(key.trim().to_owned(), value.trim().to_owned());
         command = command.flag("-c", &format!("{}={}", key.trim(), value.trim()));
     }
+
     if request.has("preview") {
         return render::preview(command);
     }
-    for (_, created) in
-        request.console.dedicated_client().await?.admin().create_topics(&[topic], false).await?
-    {
+    let admin = request.console.dedicated_client().await?.admin();
+    for (_, created) in admin.create_topics(&[topic], false).await? {
         created?;
     }
+
     // The next page should find the topic. It has been created even if this wait fails.
     let _ = request.console.client().await?.wait_for_topic(&name, 1).await;
     render::done(format!("Created topic {name}"), format!("/topics/{name}"))
@@ -120,7 +124,8 @@ pub async fn grow(request: &PageRequest) -> Result<Response> {
         return render::preview(request.command("topic grow").arg(&name).arg(count));
     }
     let client = request.console.dedicated_client().await?;
-    check_changeable(request, &client.refresh_topic(&name, false).await?)?;
+    let topic = client.refresh_topic(&name, false).await?;
+    check_changeable(request, &topic)?;
     client.admin().create_partitions(&name, count, &[], false).await?;
     render::done(
         format!("Topic {name} now has {count} partitions"),
@@ -141,21 +146,19 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
                 .flag("-p", request.text("partition").trim()),
         );
     }
+
     let client = request.console.dedicated_client().await?;
-    check_changeable(request, &client.refresh_topic(&name, false).await?)?;
+    let topic = client.refresh_topic(&name, false).await?;
+    check_changeable(request, &topic)?;
     let admin = client.admin();
+    let configs = admin.try_configs_of(ConfigResource::topic(name.as_str()), false).await;
     // The broker also rejects this, but without a reason.
-    if policy_of(
-        &admin
-            .try_configs_of(ConfigResource::topic(name.as_str()), false)
-            .await
-            .unwrap_or_default(),
-    ) == "compact"
-    {
+    if policy_of(&configs.unwrap_or_default()) == "compact" {
         return Err(PageError::invalid(format!(
             "cannot purge compacted topic '{name}': first set its cleanup.policy to compact,delete"
         )));
     }
+
     let tps = offsets::list_partitions(
         &client,
         name.as_str(),
@@ -182,6 +185,7 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
             &format_cursor(&ends),
         );
     }
+
     let ends = parse_cursor(request.text("confirmed"))?;
     let targets =
         Vec::from_iter(tps.iter().filter_map(|tp| {
@@ -196,6 +200,7 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
             results.len()
         )));
     }
+
     render::done(
         format!("Purged {} of {name}", count_of(results.len() as u64, "partition")),
         format!("/topics/{name}"),
@@ -211,7 +216,8 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
         return Err(PageError::invalid(format!("type '{name}' to confirm the deletion")));
     }
     let client = request.console.dedicated_client().await?;
-    check_changeable(request, &client.refresh_topic(&name, false).await?)?;
+    let topic = client.refresh_topic(&name, false).await?;
+    check_changeable(request, &topic)?;
     for (_, deleted) in client.admin().delete_topics(std::slice::from_ref(&name)).await? {
         deleted?;
     }

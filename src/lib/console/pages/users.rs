@@ -13,7 +13,8 @@ use crate::types::visible;
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let mut rows = Vec::new();
-    for (name, credentials) in request.console.client().await?.admin().describe_users(&[]).await? {
+    let admin = request.console.client().await?.admin();
+    for (name, credentials) in admin.describe_users(&[]).await? {
         if request.filter_matches(&name) {
             let credentials = Vec::from_iter(
                 credentials?
@@ -54,6 +55,7 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
             "enter a user name, without the '{USER_PREFIX}' prefix of ACL principals"
         )));
     }
+
     let only = match request.text("mechanism") {
         "" => None,
         name => Some(
@@ -66,6 +68,7 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
             request.command(if is_new { "user create" } else { "user password" }).arg(user);
         return render::preview(command.flag("--mechanism", only.map_or("", Mechanism::name)));
     }
+
     if password.is_empty() || password != request.text("repeated") {
         return Err(PageError::invalid("enter the same password twice"));
     }
@@ -76,22 +79,23 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
     // replaced.
     Box::pin(admin.catch_up()).await?;
     let existing = users::fetch_credentials(&admin, user).await?;
-    match (is_new, existing.is_empty()) {
-        (true, false) => return Err(PageError::conflict(format!("user '{shown}' already exists"))),
-        (false, true) => {
-            return Err(PageError::not_found(format!("user '{shown}' does not exist")));
-        }
-        (false, false) if !request.has("confirmed") => {
-            return render::confirm(
-                format!(
-                    "Replace the password of '{shown}'? Clients with the old one cannot connect \
-                     again."
-                ),
-                "on",
-            );
-        }
-        (true, true) | (false, false) => {}
+    if is_new && !existing.is_empty() {
+        return Err(PageError::conflict(format!("user '{shown}' already exists")));
     }
+
+    if !is_new && existing.is_empty() {
+        return Err(PageError::not_found(format!("user '{shown}' does not exist")));
+    }
+    if !is_new && !request.has("confirmed") {
+        return render::confirm(
+            format!(
+                "Replace the password of '{shown}'? Clients with the old one cannot connect \
+                     again."
+            ),
+            "on",
+        );
+    }
+
     let credentials = users::new_credentials(&existing, only, None);
     if let Err(error) =
         Box::pin(users::set_password(&admin, user, &credentials, password, &warnings)).await
@@ -100,6 +104,7 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
         error.message.extend(warnings.take().iter().map(|warning| format!("\n{warning}")));
         return Err(error);
     }
+
     render::done(
         format!("{} {shown}", if is_new { "Created user" } else { "Changed the password of" }),
         "/users".to_owned(),
@@ -119,7 +124,8 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
         );
     }
     let admin = request.console.dedicated_client().await?.admin();
-    if Box::pin(users::delete(&admin, user, None, false)).await?.is_empty() {
+    let deleted = Box::pin(users::delete(&admin, user, None, false)).await?;
+    if deleted.is_empty() {
         return Err(PageError::not_found(format!("user '{shown}' does not exist")));
     }
     render::message(format!("Deleted user {shown}\n{}", request.command("user delete").arg(user)))

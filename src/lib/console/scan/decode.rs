@@ -50,18 +50,20 @@ impl Decoder {
         if self.is_internal {
             self.internal = DecodedRecord::of(stored);
             let Some(record) = &self.internal else { return (view, Embed::Nothing) };
-            (view.key, view.value) =
-                (Some(record.key.as_bytes()), record.value.as_ref().map(String::as_bytes));
+            view.key = Some(record.key.as_bytes());
+            view.value = record.value.as_ref().map(String::as_bytes);
             return (view, Embed::Both);
         }
+
         self.decoded = [None; 2];
         let fields = [&mut view.key, &mut view.value].into_iter().zip(&mut self.decoded);
         for ((part, deserializer, buffer), (field, decoded)) in
             self.deserializers.iter_mut().zip(fields)
         {
-            let Some(bytes) =
-                field.filter(|_| !matches!(self.error, Some(SerdeError::Registry(_))))
-            else {
+            if matches!(self.error, Some(SerdeError::Registry(_))) {
+                break;
+            }
+            let Some(bytes) = *field else {
                 continue;
             };
             let header =
@@ -74,10 +76,14 @@ impl Decoder {
                 buffer,
             ) {
                 Ok(None) => {}
-                Ok(how) => (*field, *decoded) = (Some(buffer.as_slice()), how),
+                Ok(how) => {
+                    *field = Some(buffer.as_slice());
+                    *decoded = how;
+                }
                 Err(error) => self.error = Some(error),
             }
         }
+
         match self.decoded.map(|decoded| decoded.is_some_and(|decoded| decoded.is_json)) {
             [true, true] => (view, Embed::Both),
             [true, false] => (view, Embed::Key),

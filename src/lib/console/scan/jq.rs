@@ -62,8 +62,8 @@ impl JqWorker {
     }
 
     pub async fn run(&mut self, lines: &[u8]) -> Result<Vec<JqOutcome>> {
-        serde_json::from_slice(&self.exchange(lines, BATCH_TIMEOUT).await?)
-            .map_err(PageError::internal)
+        let response = self.exchange(lines, BATCH_TIMEOUT).await?;
+        serde_json::from_slice(&response).map_err(PageError::internal)
     }
 
     async fn exchange(&mut self, request: &[u8], timeout: Duration) -> Result<Vec<u8>> {
@@ -79,6 +79,7 @@ impl JqWorker {
             let mut response = vec![0; len];
             stdout.read_exact(&mut response).await.map(|_| Some(response))
         };
+
         let reason = match tokio::time::timeout(timeout, exchange).await {
             Ok(Ok(Some(response))) => return Ok(response),
             Ok(Ok(None)) => format!(
@@ -107,14 +108,16 @@ pub fn run_jq_worker() -> io::Result<()> {
     {
         sys::lower_limit(resource, limit)?;
     }
-    let filter = match JqFilter::parse(&String::from_utf8_lossy(&read_frame()?)) {
+    let code = read_frame()?;
+    let filter = match JqFilter::parse(&String::from_utf8_lossy(&code)) {
         Ok(filter) => filter,
         Err(error) => return write_frame(PageError::from(error).message.as_bytes()),
     };
     let identity = JqFilter::parse(".").map_err(io::Error::other)?;
     write_frame(b"")?;
     loop {
-        let outcomes: Vec<_> = String::from_utf8_lossy(&read_frame()?)
+        let batch = read_frame()?;
+        let outcomes: Vec<_> = String::from_utf8_lossy(&batch)
             .lines()
             .map(|line| evaluate(&filter, &identity, line))
             .collect();

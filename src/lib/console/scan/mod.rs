@@ -4,7 +4,6 @@
 pub mod decode;
 pub mod formats;
 pub mod jq;
-pub mod merge;
 pub mod query;
 
 use std::io;
@@ -21,6 +20,7 @@ use tokio::time::Instant;
 use super::Console;
 use super::error::{PageError, Result, Warnings};
 use crate::client::{Client, ClientError, Consumer, Fetched, TimestampType};
+use crate::toolkit::backward_search::Timestamps;
 use crate::toolkit::format::filter::RecordFilter;
 use crate::toolkit::format::jsonl::{self, Embed};
 use crate::toolkit::format::offset_expr::OffsetExpr;
@@ -31,7 +31,6 @@ use crate::toolkit::time_range::TimeFilter;
 use crate::types::{Offset, TopicName, TopicPartition};
 use decode::{Decoder, OwnedRecord};
 use jq::{JqOutcome, JqWorker};
-use merge::Timestamps;
 use query::{RecordQuery, Search};
 
 /// The limit on concurrent searches, live tails and exports.
@@ -60,7 +59,9 @@ impl Output {
             tokio::select! {
                 biased;
                 () = self.sender.closed() => Err(PageError::invalid("the scan was cancelled")),
-                () = tokio::time::sleep_until(self.deadline) => Err(PageError::invalid("the scan reached its time limit")),
+                () = tokio::time::sleep_until(self.deadline) => {
+                    Err(PageError::invalid("the scan reached its time limit"))
+                }
                 output = future => Ok(output),
             }
         })
@@ -97,6 +98,7 @@ pub async fn spawn(
         }
         drop(slot);
     });
+
     let first = tokio::time::timeout(FIRST_CHUNK_TIMEOUT, receiver.recv())
         .await
         .unwrap_or_default()
@@ -246,7 +248,10 @@ impl<'a> Scanner<'a> {
     }
 
     fn run_jq(&mut self, sink: &mut Sink<'_>) -> Result<()> {
-        let Some(worker) = self.jq.as_mut().filter(|_| !self.pending.is_empty()) else {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
+        let Some(worker) = &mut self.jq else {
             return Ok(());
         };
         let outcomes = self.output.wait(worker.run(&self.pending_lines))??;
@@ -284,12 +289,8 @@ pub async fn read_one(
     let mut consumer = Consumer::new(&console.dedicated_client().await?);
     let mut reader =
         RangeReader::start(&mut consumer, Ranges::from([(tp.clone(), offset..end)])).await?;
-    if consumer
-        .end_offsets(std::slice::from_ref(tp))
-        .await?
-        .get(tp)
-        .is_none_or(|log_end| *log_end < end)
-    {
+    let log_ends = consumer.end_offsets(std::slice::from_ref(tp)).await?;
+    if log_ends.get(tp).is_none_or(|log_end| *log_end < end) {
         return Err(missing());
     }
     let mut found = None;
@@ -389,7 +390,10 @@ fn for_each_view(
             marks: LogOffsets::default(),
             index: 0,
         };
-        visit(&view).map_or_else(|error| ControlFlow::Break(Err(error)), ControlFlow::Continue)
+        match visit(&view) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(error) => ControlFlow::Break(Err(error)),
+        }
     })?;
     flow.break_value().unwrap_or(Ok(()))
 }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{Timestamp, civil};
 
 use super::formats::Formats;
-use super::merge::Order;
 use crate::client::{Client, ClientError};
 use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::request::PageRequest;
+use crate::toolkit::backward_search::Order;
 use crate::toolkit::format::offset_expr::{OffsetExpr, OffsetRange, parse_offset};
 use crate::toolkit::format::time::now_ms;
 use crate::toolkit::offsets::{self, Watermarks};
@@ -103,6 +103,7 @@ impl RecordQuery {
                 )));
             }
         };
+
         let order = match request.text("order") {
             "oldest" if !request.has("tail") => Order::OldestFirst,
             "" | "newest" | "oldest" => Order::NewestFirst,
@@ -112,6 +113,7 @@ impl RecordQuery {
                 )));
             }
         };
+
         // With `now`, relative times mean the same as in an earlier request.
         let now_ms = request.number("now")?.unwrap_or_else(now_ms);
         Ok(RecordQuery {
@@ -147,6 +149,7 @@ impl RecordQuery {
         if watermarks.failed.len() == tps.len() {
             watermarks = watermarks.require_all()?;
         }
+
         let starts = offsets::resolve(&admin, self.from.0, &watermarks).await?;
         let ends: Vec<_> = match self.to.0 {
             OffsetExpr::Time(ms) if self.searches_end => {

@@ -25,12 +25,11 @@ impl CheckpointOwner {
     /// Identifies the owner from commit metadata. A bare topic name gives `None`, because any
     /// consumer could have written it.
     pub fn of(metadata: &str) -> Option<CheckpointOwner> {
-        match OffsetMap::decode(metadata) == OffsetMap::partial() {
-            true => CopyCheckpoint::decode(metadata)
-                .filter(|_| metadata.contains(' '))
-                .map(|_| CheckpointOwner::Copy),
-            false => Some(CheckpointOwner::Mirror),
+        if OffsetMap::decode(metadata) != OffsetMap::partial() {
+            return Some(CheckpointOwner::Mirror);
         }
+        let is_copy = metadata.contains(' ') && CopyCheckpoint::decode(metadata).is_some();
+        is_copy.then_some(CheckpointOwner::Copy)
     }
 }
 
@@ -68,10 +67,19 @@ impl CopyCheckpoint {
 impl fmt::Display for CopyCheckpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.to)?;
-        self.target.iter().try_for_each(|id| write!(f, " {id}"))?;
-        self.source.iter().try_for_each(|id| write!(f, " from {id}"))?;
-        self.end_min.iter().try_for_each(|end| write!(f, " to {end}"))?;
-        self.filter_hash.iter().try_for_each(|hash| write!(f, " filter {hash:x}"))
+        if let Some(id) = &self.target {
+            write!(f, " {id}")?;
+        }
+        if let Some(id) = &self.source {
+            write!(f, " from {id}")?;
+        }
+        if let Some(end) = self.end_min {
+            write!(f, " to {end}")?;
+        }
+        if let Some(hash) = self.filter_hash {
+            write!(f, " filter {hash:x}")?;
+        }
+        Ok(())
     }
 }
 

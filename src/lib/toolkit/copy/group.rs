@@ -32,14 +32,19 @@ pub fn check_checkpoint_group(
     let positions = positions.iter().flatten().flatten();
     let mut foreign =
         positions.clone().filter(|(tp, at)| reads(&tp.topic) && !is_own(&at.metadata));
+
     // A consumer may commit without joining. If the group also has checkpoints, an offset without
     // metadata was set manually.
     let is_of_readers =
         foreign.clone().next().is_some() && !positions.clone().any(|(_, at)| is_own(&at.metadata));
-    let owner = match foreign.any(|(_, at)| CheckpointOwner::of(&at.metadata).is_some()) {
-        true if !has_had_members => "the copy or mirror",
-        _ if has_had_members || is_of_readers => "the consumer group",
-        _ => return Ok(()),
+    let has_checkpoints = foreign.any(|(_, at)| CheckpointOwner::of(&at.metadata).is_some());
+
+    let owner = if has_checkpoints && !has_had_members {
+        "the copy or mirror"
+    } else if has_had_members || is_of_readers {
+        "the consumer group"
+    } else {
+        return Ok(());
     };
     let failure = ToolError::new(
         ToolErrorKind::GroupInUse,

@@ -6,6 +6,7 @@ mod burst;
 pub mod checkpoint;
 mod group;
 pub mod offset_map;
+pub mod resume;
 mod schemas;
 pub(super) mod stall;
 
@@ -247,6 +248,7 @@ impl<'a> Copier<'a> {
                 self.next_transaction()?;
             }
             on_progress(self.stored());
+
             let wait = if idle { POLL_TIMEOUT } else { Duration::ZERO };
             let Copier { from, consumer, .. } = self;
             let event = from.wait(async {
@@ -260,20 +262,11 @@ impl<'a> Copier<'a> {
                 None => {
                     // The source is idle, so send lingering batches now.
                     self.producer.send_now();
-                    if std::mem::replace(&mut idle, true) {
-                        let ends = self.open.iter().filter_map(|tp| Some((tp, self.end(tp)?)));
-                        let truncated = self.from.wait(offsets::truncated_ends(
-                            self.reporter,
-                            &self.consumer,
-                            ends,
-                        ));
-                        self.ends.extend(truncated.into_iter().map(|(tp, end)| (tp, Some(end))));
+                    if idle {
+                        self.lower_truncated_ends();
                     }
-                    let ending = self.ends.iter().filter(|(_, end)| end.is_some());
-                    let positions_now: Vec<_> = ending
-                        .filter_map(|(tp, _)| Some((tp.clone(), self.consumer.position(tp)?)))
-                        .collect();
-                    positions_now.into_iter().for_each(|(tp, at)| self.reached(&tp, at));
+                    idle = true;
+                    self.pause_finished();
                 }
                 Some(Event::Records(fetched)) => {
                     idle = false;
@@ -292,24 +285,7 @@ impl<'a> Copier<'a> {
                 }
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
                 Some(Event::Remade(tps)) => {
-                    // The old offset maps do not apply to the new topic. Flush first, because
-                    // in-flight records still update them.
-                    self.flush()?;
-                    lock(&self.delivery_state).offset_maps.retain(|tp, _| !tps.contains(tp));
-                    // A removed topic restarts from the beginning when it is added again.
-                    for tp in &tps - &self.partitions() {
-                        self.stop_writing(&tp.topic);
-                    }
-                    if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
-                        return Err(ClientError::Remade { tp: tp.clone() }.into());
-                    }
-                    for topic in BTreeSet::from_iter(tps.into_iter().map(|tp| tp.topic)) {
-                        self.reporter.info(&format!(
-                            "topic '{topic}' was deleted and recreated in the source; its unread \
-                             records are lost"
-                        ));
-                        self.recreated.insert(topic);
-                    }
+                    self.on_recreated(tps)?;
                     return Ok(CopyOutcome::Yielded);
                 }
                 // Only group members receive these events.
@@ -318,9 +294,51 @@ impl<'a> Copier<'a> {
         }
     }
 
+    /// Lowers the end offsets of source logs that were truncated.
+    fn lower_truncated_ends(&mut self) {
+        let ends = self.open.iter().filter_map(|tp| Some((tp, self.end(tp)?)));
+        let truncated =
+            self.from.wait(offsets::truncated_ends(self.reporter, &self.consumer, ends));
+        self.ends.extend(truncated.into_iter().map(|(tp, end)| (tp, Some(end))));
+    }
+
+    /// Pauses the partitions whose position has reached the end offset without a record.
+    fn pause_finished(&mut self) {
+        let bounded = self.ends.iter().filter(|(_, end)| end.is_some());
+        let positions: Vec<_> =
+            bounded.filter_map(|(tp, _)| Some((tp.clone(), self.consumer.position(tp)?))).collect();
+        for (tp, at) in positions {
+            self.reached(&tp, at);
+        }
+    }
+
+    /// Handles source partitions whose topic was recreated. Fails if one has an end offset.
+    fn on_recreated(&mut self, tps: BTreeSet<TopicPartition>) -> Result<(), ToolError> {
+        // The old offset maps do not apply to the new topic. Flush first, because
+        // in-flight records still update them.
+        self.flush()?;
+        lock(&self.delivery_state).offset_maps.retain(|tp, _| !tps.contains(tp));
+        // A removed topic restarts from the beginning when it is added again.
+        for tp in &tps - &self.partitions() {
+            self.stop_writing(&tp.topic);
+        }
+        if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
+            return Err(ClientError::Remade { tp: tp.clone() }.into());
+        }
+        for topic in BTreeSet::from_iter(tps.into_iter().map(|tp| tp.topic)) {
+            self.reporter.info(&format!(
+                "topic '{topic}' was deleted and recreated in the source; its unread \
+                             records are lost"
+            ));
+            self.recreated.insert(topic);
+        }
+        Ok(())
+    }
+
     /// Pauses the partition if `at` has reached its end offset.
     fn reached(&mut self, tp: &TopicPartition, at: Offset) {
-        if self.end(tp).is_some_and(|end| end <= at) && self.open.remove(tp) {
+        if self.end(tp).is_some_and(|end| end <= at) && self.open.contains(tp) {
+            self.open.remove(tp);
             self.consumer.pause(tp);
         }
     }
@@ -336,17 +354,19 @@ impl<'a> Copier<'a> {
     ) -> Result<(), ToolError> {
         let tp = fetched.tp();
         let end = self.end(tp);
-        if let Some(rewound) = fetched.rewound().filter(|_| self.writers.contains_key(&tp.topic)) {
+        if let Some(rewound) = fetched.rewound()
+            && self.writers.contains_key(&tp.topic)
+        {
             if self.positions.is_some() {
                 return Err(source_truncated(tp, rewound.end));
             }
             // Records from before the truncation may still be in flight.
             self.flush()?;
-            lock(&self.delivery_state)
-                .offset_maps
-                .entry(tp.clone())
-                .and_modify(|offset_map| offset_map.rewind(rewound.start));
+            if let Some(offset_map) = lock(&self.delivery_state).offset_maps.get_mut(tp) {
+                offset_map.rewind(rewound.start);
+            }
         }
+
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
         offsets::warn_discontinuity(self.reporter, fetched, end);
         let mut bytes = 0;
@@ -355,14 +375,14 @@ impl<'a> Copier<'a> {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(Ok(()));
             }
-            match filter
-                .as_mut()
-                .map(|filter| filter(&RecordView::of(fetched, record, &HeaderView::all(record))))
-            {
-                None | Some(Ok(true)) => {}
-                Some(Ok(false)) => return ControlFlow::Continue(()),
-                Some(Err(error)) => return ControlFlow::Break(Err(error)),
+            if let Some(filter) = &mut filter {
+                match filter(&RecordView::of(fetched, record, &HeaderView::all(record))) {
+                    Ok(true) => {}
+                    Ok(false) => return ControlFlow::Continue(()),
+                    Err(error) => return ControlFlow::Break(Err(error)),
+                }
             }
+
             bytes +=
                 (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
             oldest = oldest.into_iter().chain(record.timestamp).min();
@@ -384,11 +404,14 @@ impl<'a> Copier<'a> {
             }
         })?;
         self.bytes += bytes;
-        if let Some(text) = oldest.and_then(|oldest| {
-            self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest)
-        }) {
-            self.reporter.warn(&format!("target topic {text}"));
+        if let Some(oldest) = oldest {
+            let warning =
+                self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest);
+            if let Some(text) = warning {
+                self.reporter.warn(&format!("target topic {text}"));
+            }
         }
+
         if let ControlFlow::Break(Err(failure)) = flow {
             lock(&self.delivery_state).failures.entry(route.to.clone()).or_insert(failure);
         }
@@ -451,7 +474,9 @@ impl<'a> Copier<'a> {
             self.stop_writing(topic);
         }
         let is_left = |tp: &TopicPartition| topics.contains(&tp.topic);
-        self.ends.keys().filter(|tp| is_left(tp)).for_each(|tp| self.consumer.pause(tp));
+        for tp in self.ends.keys().filter(|tp| is_left(tp)) {
+            self.consumer.pause(tp);
+        }
         self.open.retain(|tp| !is_left(tp));
         self.ends.retain(|tp, _| !is_left(tp));
     }
@@ -507,11 +532,11 @@ impl<'a> Copier<'a> {
             self.refresh_targets(NO_LEADER_TIMEOUT);
         }
         let mut delivery_state = lock(&self.delivery_state);
-        match delivery_state
+        let failed = delivery_state
             .failures
             .extract_if(.., |target, _| !(self.follows && self.is_lost(target)))
-            .next()
-        {
+            .next();
+        match failed {
             Some((target, _)) if self.is_lost(&target) => Err(target_deleted(&target)),
             Some((_, failure)) => Err(failure),
             None => Ok(()),
@@ -550,6 +575,7 @@ impl<'a> Copier<'a> {
                 let at = end.map_or(position, |end| position.min(end));
                 Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, at)))
             });
+
         let checkpoints: BTreeMap<TopicPartition, (Offset, OffsetMap)> = checkpoints.collect_map();
         drop(delivery_state);
         if let Some(group) = &self.positions {
@@ -591,23 +617,26 @@ impl<'a> Copier<'a> {
     pub(super) fn checkpoint_after_failure(
         &mut self,
     ) -> BTreeMap<TopicPartition, (Offset, OffsetMap)> {
-        let is_gapless = self.to.client.config().producer.is_idempotent() && self.flush().is_ok();
+        let mut is_gapless = false;
+        if self.to.client.config().producer.is_idempotent() {
+            is_gapless = self.flush().is_ok();
+        }
+
         let delivery_state = lock(&self.delivery_state);
-        let came_to = |tp: &TopicPartition| {
-            Some((
-                tp.clone(),
-                self.checkpoint_at(
-                    &delivery_state,
-                    tp,
-                    delivery_state.offset_maps.get(tp)?.source_end()?,
-                ),
-            ))
-        };
-        let restart = delivery_state
-            .truncated
-            .iter()
-            .map(|tp| (tp.clone(), (Offset::ZERO, OffsetMap::default())));
-        self.ends.keys().filter(|_| is_gapless).filter_map(came_to).chain(restart).collect_map()
+        let mut checkpoints = BTreeMap::new();
+        if is_gapless {
+            for tp in self.ends.keys() {
+                if let Some(end) =
+                    delivery_state.offset_maps.get(tp).and_then(OffsetMap::source_end)
+                {
+                    checkpoints.insert(tp.clone(), self.checkpoint_at(&delivery_state, tp, end));
+                }
+            }
+        }
+        for tp in &delivery_state.truncated {
+            checkpoints.insert(tp.clone(), (Offset::ZERO, OffsetMap::default()));
+        }
+        checkpoints
     }
 
     /// Builds the checkpoint of one partition. It includes both topic ids, because offset commits
@@ -619,8 +648,8 @@ impl<'a> Copier<'a> {
         at: Offset,
     ) -> (Offset, OffsetMap) {
         let mut offset_map = delivery_state.offset_maps.get(tp).cloned().unwrap_or_default();
-        (offset_map.topic, offset_map.target) =
-            (self.consumer.topic_id(tp), self.target(&tp.topic));
+        offset_map.topic = self.consumer.topic_id(tp);
+        offset_map.target = self.target(&tp.topic);
         offset_map.epoch = self.consumer.epoch_before(tp, at);
         (at, offset_map)
     }
@@ -675,7 +704,7 @@ pub fn target_deleted(topic: &TopicName) -> ToolError {
 }
 
 /// Returns the error for a target partition that lost acknowledged records.
-pub fn target_truncated(tp: &TopicPartition, end_min: Offset) -> ToolError {
+fn target_truncated(tp: &TopicPartition, end_min: Offset) -> ToolError {
     ToolError::new(
         ToolErrorKind::TargetTruncated,
         format!("{tp} has lost records in the target: its end offset was {end_min}"),
@@ -684,7 +713,7 @@ pub fn target_truncated(tp: &TopicPartition, end_min: Offset) -> ToolError {
 
 /// Returns the error for a source partition that was truncated below a transactional copy's
 /// checkpoint.
-pub fn source_truncated(tp: &TopicPartition, copied_to: Offset) -> ToolError {
+fn source_truncated(tp: &TopicPartition, copied_to: Offset) -> ToolError {
     let message = format!(
         "{tp} was copied up to offset {copied_to}, but the source no longer has all of those \
          records"

@@ -121,6 +121,7 @@ impl OffsetMap {
             len += point.len() + 1;
             kept.push_front(point);
         }
+
         // `^` marks a map that covers the partition from its beginning.
         let complete =
             !self.is_partial && kept.len() == self.syncs.len() + usize::from(last.is_some());
@@ -158,8 +159,11 @@ impl OffsetMap {
             target: TopicId::parse(target),
             ..OffsetMap::default()
         };
+
         // The last pair is the newest record, which need not be a sync.
-        syncs.into_iter().for_each(|(source, target)| offset_map.record(source, target));
+        for (source, target) in syncs {
+            offset_map.record(source, target);
+        }
         offset_map
     }
 }

@@ -64,6 +64,7 @@ fn first_conflict<'a>(incoming: &'a [SchemaRecord], existing: &[SchemaRecord]) -
             None => versions.remove(&record.version),
         };
     }
+
     // A version that is also in the source's log counts as copied from it, so the source may delete
     // or replace it.
     for record in incoming {
@@ -71,6 +72,7 @@ fn first_conflict<'a>(incoming: &'a [SchemaRecord], existing: &[SchemaRecord]) -
             versions.remove(&record.version);
         }
     }
+
     let mut ids: BTreeMap<String, String> = BTreeMap::new();
     for content in versions.values() {
         ids.insert(id_of(content).to_owned(), content.clone());
@@ -108,6 +110,7 @@ fn read(
             ends.of(tp).map_or(Position::Earliest, |(start, _)| Position::At(start)),
         ));
     }
+
     let mut consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
     endpoint.wait(consumer.assign_more(&starts, &endpoint.client.cluster()))?;
     consumer.set_retry_timeout(Some(NO_LEADER_TIMEOUT));
@@ -142,6 +145,7 @@ fn decode(key: &[u8], value: &[u8]) -> Option<SchemaRecord> {
     if value.is_empty() {
         return Some(SchemaRecord { version, content: None });
     }
+
     let value: Value = serde_json::from_slice(value).ok()?;
     // Each context has its own ids. Its subjects are named `:.CONTEXT:SUBJECT`.
     let context = match subject.strip_prefix(":.").and_then(|rest| rest.split_once(':')) {

@@ -38,7 +38,8 @@ impl<'a> StallMonitor<'a> {
     pub fn wait_for_some<T>(&self, wait: impl Future<Output = T>) -> Result<T, ToolError> {
         let warn = async {
             tokio::time::sleep(WARN_AFTER).await;
-            if !self.has_warned.replace(true) {
+            if !self.has_warned.get() {
+                self.has_warned.set(true);
                 let why = self
                     .setback
                     .stall_cause()
@@ -50,6 +51,7 @@ impl<'a> StallMonitor<'a> {
             }
             std::future::pending::<Infallible>().await
         };
+
         let cancelled = async {
             let Some(mut cancellation) = self.cancellation.clone() else {
                 return std::future::pending().await;
@@ -61,7 +63,11 @@ impl<'a> StallMonitor<'a> {
             tokio::select! {
                 waited = wait => Ok(waited),
                 never = warn => match never {},
-                () = cancelled => Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted while waiting for the target to acknowledge the last records")),
+                () = cancelled => {
+                    let message =
+                        "interrupted while waiting for the target to acknowledge the last records";
+                    Err(ToolError::new(ToolErrorKind::Cancelled, message))
+                }
             }
         })
     }

@@ -25,7 +25,8 @@ impl CsvWriter {
 
     /// Appends a record with its metadata.
     pub fn write_record(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
-        if std::mem::take(&mut self.needs_header) {
+        if self.needs_header {
+            self.needs_header = false;
             write_row(out, RECORD_COLUMNS);
         }
         let headers = record.headers.iter().map(|header| {
@@ -62,14 +63,16 @@ impl CsvWriter {
                         .into_iter()
                         .chain(0..columns.len())
                         .find(|at| columns.get(*at).is_some_and(|column| **column == *name));
-                    cells[index.ok_or_else(|| {
-                        format!(
+                    let Some(index) = index else {
+                        return Err(format!(
                             "field '{}' is not among the columns of the first row",
                             excerpt(&name)
-                        )
-                    })?] = cell;
+                        ));
+                    };
+                    cells[index] = cell;
                 }
-                if std::mem::take(&mut self.needs_header) {
+                if self.needs_header {
+                    self.needs_header = false;
                     write_row(out, columns.iter());
                 }
                 cells
@@ -108,7 +111,9 @@ fn write_row(out: &mut Vec<u8>, cells: impl IntoIterator<Item = impl AsRef<[u8]>
 fn write_cell(out: &mut Vec<u8>, cell: &[u8]) {
     // Some locales split rows at semicolons, and tabs are a common import setting.
     let needs_quotes = cell.iter().any(|byte| b",;\t\"\n".contains(byte));
-    out.extend(needs_quotes.then_some(b'"'));
+    if needs_quotes {
+        out.push(b'"');
+    }
     // An apostrophe makes a formula text (CWE-1236). Negative numbers are valid JSON and need none.
     if matches!(cell.trim_ascii_start().first(), Some(b'=' | b'+' | b'-' | b'@'))
         && !json::is_valid(cell)
@@ -117,7 +122,11 @@ fn write_cell(out: &mut Vec<u8>, cell: &[u8]) {
     }
     for part in cell.split_inclusive(|byte| *byte == b'"') {
         write_escaped(out, part);
-        out.extend(part.ends_with(b"\"").then_some(b'"'));
+        if part.ends_with(b"\"") {
+            out.push(b'"');
+        }
     }
-    out.extend(needs_quotes.then_some(b'"'));
+    if needs_quotes {
+        out.push(b'"');
+    }
 }

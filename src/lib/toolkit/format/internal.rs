@@ -66,22 +66,34 @@ impl DecodedRecord {
 fn offset(value: &OffsetCommitValue) -> Value {
     let non_negative = |number: i64| Some(number).filter(|number| *number >= 0);
     json!({
-        "offset": value.offset, "leader_epoch": non_negative(i64::from(value.leader_epoch)), "metadata": value.metadata,
-        "commit_timestamp": value.commit_timestamp, "expire_timestamp": non_negative(value.expire_timestamp),
+        "offset": value.offset,
+        "leader_epoch": non_negative(i64::from(value.leader_epoch)),
+        "metadata": value.metadata,
+        "commit_timestamp": value.commit_timestamp,
+        "expire_timestamp": non_negative(value.expire_timestamp),
     })
 }
 
 fn group_state(state: &GroupState) -> Value {
     let members = state.members.iter().map(|member| {
         json!({
-            "id": member.id, "instance_id": member.instance_id, "client_id": member.client_id, "host": member.host,
-            "rebalance_timeout_ms": member.rebalance_timeout_ms, "session_timeout_ms": member.session_timeout_ms,
-            "topics": member.topics, "assigned": member.assigned.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "id": member.id,
+            "instance_id": member.instance_id,
+            "client_id": member.client_id,
+            "host": member.host,
+            "rebalance_timeout_ms": member.rebalance_timeout_ms,
+            "session_timeout_ms": member.session_timeout_ms,
+            "topics": member.topics,
+            "assigned": member.assigned.iter().map(ToString::to_string).collect::<Vec<_>>(),
         })
     });
     json!({
-        "protocol_type": state.protocol_type, "generation": state.generation, "protocol": state.protocol, "leader": state.leader,
-        "since": state.since_ms, "members": members.collect::<Vec<_>>(),
+        "protocol_type": state.protocol_type,
+        "generation": state.generation,
+        "protocol": state.protocol,
+        "leader": state.leader,
+        "since": state.since_ms,
+        "members": members.collect::<Vec<_>>(),
     })
 }
 
@@ -91,9 +103,13 @@ fn transaction(state: &TransactionLogValue) -> Value {
         topic.partition_ids.iter().map(move |partition| format!("{}-{partition}", topic.topic))
     });
     json!({
-        "state": state.status(), "producer_id": state.producer_id, "producer_epoch": state.producer_epoch,
-        "timeout_ms": state.transaction_timeout_ms, "partitions": partitions.collect::<Vec<_>>(),
-        "started": Some(state.transaction_start_timestamp_ms).filter(|ms| 0 <= *ms), "updated": state.transaction_last_update_timestamp_ms,
+        "state": state.status(),
+        "producer_id": state.producer_id,
+        "producer_epoch": state.producer_epoch,
+        "timeout_ms": state.transaction_timeout_ms,
+        "partitions": partitions.collect::<Vec<_>>(),
+        "started": Some(state.transaction_start_timestamp_ms).filter(|ms| *ms >= 0),
+        "updated": state.transaction_last_update_timestamp_ms,
     })
 }
 

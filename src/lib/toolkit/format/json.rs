@@ -102,9 +102,10 @@ impl<'a> Scanner<'a> {
         self.at += 1;
         let mut is_first = true;
         while self.next_token()? != close {
-            if !std::mem::take(&mut is_first) {
+            if !is_first {
                 self.require("a comma or a closing bracket", |byte| byte == b',')?;
             }
+            is_first = false;
             if close == b'}' {
                 self.next_token()?;
                 self.skip_string()?;
@@ -128,9 +129,9 @@ impl<'a> Scanner<'a> {
     fn skip_escaped_string(&mut self) -> Result<(), SyntaxError> {
         while self.accept(|byte| byte == b'\\') {
             if self.accept(|byte| byte == b'u') {
-                (0..4).try_for_each(|_| {
-                    self.require("a hex digit", |byte| byte.is_ascii_hexdigit())
-                })?;
+                for _ in 0..4 {
+                    self.require("a hex digit", |byte| byte.is_ascii_hexdigit())?;
+                }
             } else {
                 self.require("an escape sequence", |byte| b"\"\\/bfnrt".contains(&byte))?;
             }
@@ -161,7 +162,10 @@ impl<'a> Scanner<'a> {
     }
 
     fn skip_literal(&mut self, literal: &str) -> Result<(), SyntaxError> {
-        literal.bytes().try_for_each(|expected| self.require("a value", |byte| byte == expected))
+        for expected in literal.bytes() {
+            self.require("a value", |byte| byte == expected)?;
+        }
+        Ok(())
     }
 }
 
@@ -215,9 +219,11 @@ pub(super) fn children(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut scanner = Scanner::new(json);
     std::iter::from_fn(move || {
         scanner.next_token().ok()?;
-        scanner
-            .accept(|byte| matches!(byte, b'{' | b'[' | b',' | b':'))
-            .then(|| scanner.value().ok())?
+        let has_next = scanner.accept(|byte| matches!(byte, b'{' | b'[' | b',' | b':'));
+        if !has_next {
+            return None;
+        }
+        scanner.value().ok()
     })
 }
 

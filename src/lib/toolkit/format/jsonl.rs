@@ -32,6 +32,7 @@ pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
         out.extend_from_slice(name);
         write_number(out, number);
     }
+
     out.extend_from_slice(b",\"timestamp_type\":");
     write_string(out, view.batch.timestamp_type());
     out.extend_from_slice(b",\"leader_epoch\":");

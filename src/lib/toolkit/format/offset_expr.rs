@@ -85,6 +85,7 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<OffsetRange, ToolError> {
         if is_hour && right.starts_with(|minute: char| minute.is_ascii_digit()) {
             continue;
         }
+
         let from = match left {
             "" => None,
             given => match parse_expr(given, now_ms) {
@@ -96,10 +97,9 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<OffsetRange, ToolError> {
         let to = match right {
             "" if from.is_some() => None,
             given => {
-                match parse_expr(given, now_ms)
-                    .filter(|_| since.is_none() || !is_number(given))
-                    .or_else(|| time_after(since?, given, now_ms))
-                {
+                let is_timestamp = since.is_some() && is_number(given);
+                let expr = if is_timestamp { None } else { parse_expr(given, now_ms) };
+                match expr.or_else(|| time_after(since?, given, now_ms)) {
                     Some(OffsetExpr::Stored) | None => continue,
                     Some(to) => Some(to),
                 }
@@ -142,10 +142,10 @@ fn check_order(
         (Some(OffsetExpr::Time(from)), Some(OffsetExpr::Time(to))) => to < from,
         (_, None) | (None, Some(_)) | (Some(_), Some(_)) => false,
     };
-    match backwards {
-        true => Err(ToolError::invalid(format!("'{text}' ends before it starts"))),
-        false => Ok(()),
+    if backwards {
+        return Err(ToolError::invalid(format!("'{text}' ends before it starts")));
     }
+    Ok(())
 }
 
 fn parse_expr(text: &str, now_ms: i64) -> Option<OffsetExpr> {
@@ -175,7 +175,10 @@ fn invalid(text: &str) -> ToolError {
     if age.ends_with(char::is_alphabetic) && parse_time(&format!("-{age}"), 0).is_some() {
         return error.hint(format!("for {age} ago, write @-{age}"));
     }
-    error.hint(unknown_zone().filter(|_| text.contains('@')).unwrap_or(GRAMMAR))
+    match unknown_zone() {
+        Some(hint) if text.contains('@') => error.hint(hint),
+        Some(_) | None => error.hint(GRAMMAR),
+    }
 }
 
 #[cfg(test)]

@@ -54,6 +54,7 @@ pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
             });
             continue;
         }
+
         let wrong = |what: &str| ToolError::invalid(format!("line {number}: '{line}' {what}"));
         let unreadable = || match header {
             Some(_) => wrong(
@@ -62,15 +63,17 @@ pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
             ),
             None => wrong("is not in the format topic,partition,offset"),
         };
-        let fields = header.as_ref().map_or_else(
-            || fields(line),
-            |header| header.fields(line, lines.by_ref().map(|(_, line)| line)),
-        );
+        let fields = match &header {
+            Some(header) => header.fields(line, lines.by_ref().map(|(_, line)| line)),
+            None => fields(line),
+        };
         let (named, [topic, partition, offset]) = fields.ok_or_else(unreadable)?;
         let (partition, offset) =
             integer(&partition).zip(integer(&offset)).ok_or_else(unreadable)?;
+
         // `t,0,1,000` would otherwise be read as a line of group t.
-        if *has_groups.get_or_insert(named.is_some()) != named.is_some() {
+        let expects_group = *has_groups.get_or_insert(named.is_some());
+        if expects_group != named.is_some() {
             return Err(wrong("has a different number of fields than the previous lines"));
         }
         match named.as_deref() {
@@ -78,9 +81,11 @@ pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
             Some(other) if other != group => continue,
             _ => {}
         }
+
         let (tp, offset) = position(&topic, partition, offset).ok_or_else(unreadable)?;
-        if let Some(before) =
-            positions.insert(tp.clone(), offset).filter(|before| *before != offset)
+        let replaced = positions.insert(tp.clone(), offset);
+        if let Some(before) = replaced
+            && before != offset
         {
             return Err(wrong(&format!(
                 "conflicts with an earlier line that sets {tp} to offset {before}"

@@ -340,6 +340,7 @@ fn pieces(text: &str) -> Result<Vec<Piece>, String> {
             }
         }
     }
+
     if !literal.is_empty() {
         pieces.push(Piece::Literal(literal));
     }
@@ -364,12 +365,13 @@ pub(super) fn modifier(letter: char, text: &str) -> Result<(Option<&str>, &str),
             }
             let word = content.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
                 && !content.is_empty();
-            return match word || matches!(letter, 'h' | 'd') {
-                true => Ok((Some(content), &inner[at + 1..])),
-                false => Ok((None, text)),
-            };
+            if word || matches!(letter, 'h' | 'd') {
+                return Ok((Some(content), &inner[at + 1..]));
+            }
+            return Ok((None, text));
         }
     }
+
     match letter {
         'h' | 'd' | 'a' => Err(format!("unclosed {{ after %{letter}")),
         _ => Ok((None, text)),

@@ -40,7 +40,8 @@ impl Rendering {
 
 pub(super) fn write_escaped(out: &mut Vec<u8>, bytes: &[u8]) {
     if bytes.iter().all(|byte| matches!(byte, b' '..=b'~')) {
-        return out.extend_from_slice(bytes);
+        out.extend_from_slice(bytes);
+        return;
     }
     for chunk in bytes.utf8_chunks() {
         for part in chunk.valid().split_inclusive(['\n', '\t']) {

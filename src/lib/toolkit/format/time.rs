@@ -52,8 +52,10 @@ pub(super) fn parse_record_time(text: &str) -> Option<i64> {
 pub(super) fn parse_record_date(text: &str) -> Option<i64> {
     static ZONE: LazyLock<Option<TimeZone>> =
         LazyLock::new(|| unknown_zone().is_none().then(TimeZone::system));
-    text.starts_with(|first: char| first.is_ascii_digit())
-        .then(|| parse_time_in(text, 0, ZONE.as_ref()))?
+    if !text.starts_with(|first: char| first.is_ascii_digit()) {
+        return None;
+    }
+    parse_time_in(text, 0, ZONE.as_ref())
 }
 
 /// Returns an error message if `TZ` names an unknown zone. Falling back to UTC could delete the
@@ -98,6 +100,7 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
     if text == "now" {
         return Some(now_ms);
     }
+
     let date = |text: &str| {
         Some(
             text.parse::<civil::DateTime>()
@@ -116,9 +119,12 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
             _ => number,
         });
     }
+
     if let Some(span) = text.strip_prefix(['-', '+']) {
-        let span =
-            parse_span(span).filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
+        if !span.starts_with(|first: char| first.is_ascii_digit()) {
+            return None;
+        }
+        let span = parse_span(span)?;
         let now = Timestamp::from_millisecond(now_ms)
             .ok()?
             .to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
@@ -129,6 +135,7 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
         };
         return Some(then.timestamp().as_millisecond());
     }
+
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(at.as_millisecond());
     }
@@ -142,7 +149,7 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
 
 /// Converts a record timestamp. Returns `None` for -1 and for values out of range.
 pub(super) fn to_timestamp(ms: i64) -> Option<Timestamp> {
-    Timestamp::from_millisecond(ms).ok().filter(|_| ms != -1)
+    if ms == -1 { None } else { Timestamp::from_millisecond(ms).ok() }
 }
 
 /// Formats a timestamp as RFC 3339 in UTC. -1 and values out of range are written as numbers.
@@ -163,7 +170,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 
 /// Rejects commas, which may be decimal or thousands separators (`1,440m`).
 fn parse_span(text: &str) -> Option<Span> {
-    text.parse().ok().filter(|_| !text.contains(','))
+    if text.contains(',') { None } else { text.parse().ok() }
 }
 
 #[cfg(test)]

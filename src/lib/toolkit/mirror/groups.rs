@@ -7,6 +7,7 @@ use super::{Checkpoints, GROUP_PREFIX, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
     ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently,
 };
+use crate::toolkit::copy::offset_map::OffsetMap;
 use crate::toolkit::error::Context;
 use crate::toolkit::format::text::{list_of, shell_quote};
 use crate::toolkit::lag::share_group_error;
@@ -34,13 +35,13 @@ impl Mirror<'_> {
         let mut ends = self.to.watermarks(&tps)?;
         let mut unknown: BTreeMap<TopicPartition, ClientError> =
             ends.failed.drain(..).collect_map();
+
         // Follow mode mirrors a deleted target again and syncs its groups then.
         unknown.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
         let read = self.from.wait(concurrently(wanted.keys().map(async |group| {
             let mut committed = source_admin.group_offsets(group, Some(&tps)).await?;
-            self.rewind_to_truncation(&mut committed, checkpoints)
-                .await
-                .map(|unsure| (committed, unsure))
+            let unsure = self.rewind_to_truncation(&mut committed, checkpoints).await?;
+            Ok::<_, ClientError>((committed, unsure))
         })));
         let mut groups = Vec::new();
         for ((group, kind), read) in wanted.iter().zip(read) {
@@ -49,17 +50,17 @@ impl Mirror<'_> {
                     self.skip(Skipped::Group(group.clone()), share_group_error(group))
                 }
                 Err(error) => {
-                    complete = self
-                        .skip_unless_retriable(Skipped::Group(group.clone()), error.into())
-                        .and(complete)
+                    let skipped =
+                        self.skip_unless_retriable(Skipped::Group(group.clone()), error.into());
+                    complete = skipped.and(complete);
                 }
                 Ok((committed, unsure)) => {
                     if let Some(error) = unsure {
                         complete = Err(error)
                             .with_context(|| format!("cannot sync all offsets of group '{group}'"));
                     }
-                    if let Some((tp, error)) =
-                        committed.keys().find_map(|tp| unknown.remove_entry(tp))
+                    if let Some(tp) = committed.keys().find(|tp| unknown.contains_key(tp))
+                        && let Some(error) = unknown.remove(tp)
                     {
                         complete = Err(error).with_context(|| {
                             format!(
@@ -68,14 +69,20 @@ impl Mirror<'_> {
                             )
                         });
                     }
-                    groups.extend((!committed.is_empty()).then_some((group, committed)));
+                    if !committed.is_empty() {
+                        groups.push((group, committed));
+                    }
                 }
             }
         }
+
         let synced = RefCell::new(synced);
         self.to.wait(try_concurrently(groups.into_iter().map(async |(group, committed)| {
             match self.sync_group(group, committed, checkpoints, &ends).await {
-                Ok(is_synced) => synced.borrow_mut().extend(is_synced.then(|| group.clone())),
+                Ok(true) => {
+                    synced.borrow_mut().insert(group.clone());
+                }
+                Ok(false) => {}
                 Err(error) => self.skip_unless_retriable(Skipped::Group(group.clone()), error)?,
             }
             Ok::<_, ToolError>(())
@@ -111,9 +118,11 @@ impl Mirror<'_> {
     /// start over in the target.
     fn warn_unmatched(&self, found: &GroupKinds) {
         for (text, pattern) in &self.options.groups {
-            if !found.keys().any(|group| pattern.is_match(group))
-                && self.unmatched_patterns.borrow_mut().insert(text.clone())
-            {
+            if found.keys().any(|group| pattern.is_match(group)) {
+                continue;
+            }
+            let is_new = self.unmatched_patterns.borrow_mut().insert(text.clone());
+            if is_new {
                 self.reporter.warn(&format!(
                     "no group in the source matches '{text}', or you are not authorized to \
                      describe it"
@@ -153,6 +162,7 @@ impl Mirror<'_> {
                     existing.offset == offset && existing.metadata == committed.metadata
                 })
             };
+
             // Cap the offset at the last mirrored record, so that the group skips nothing that
             // other producers wrote to the target.
             match offset_map
@@ -177,18 +187,8 @@ impl Mirror<'_> {
                 // An earlier run may have synced this offset. Whether the group has advanced since
                 // is unknown.
                 None if let Some(existing) = existing => {
-                    let message = self.too_old(group, &tp, committed.offset).message;
-                    if offset_map.covers_target(existing.offset)
-                        || !self.untranslated_groups.borrow_mut().insert(group.to_owned())
-                    {
-                        self.reporter.debug(&message);
-                    } else {
-                        self.reporter.warn(&format!(
-                            "{message}; the group stays at offset {} there and may receive \
-                             duplicates",
-                            existing.offset
-                        ));
-                    }
+                    let error = self.too_old(group, &tp, committed.offset);
+                    self.report_untranslated(group, &error, offset_map, existing.offset);
                 }
                 None => self.skip(
                     Skipped::Group(group.to_owned()),
@@ -196,14 +196,54 @@ impl Mirror<'_> {
                 ),
             }
         }
+
         if offsets.is_empty() {
             return Ok(false);
         }
+        let is_committed = self.commit_in_target(group, &offsets, checkpoints).await?;
+        if is_committed && !before_others.is_empty() {
+            let tps = list_of(before_others);
+            self.reporter.warn(&format!(
+                "group '{group}' will consume all existing records of {tps} in the target: none \
+                 is known to be mirrored"
+            ));
+        }
+        Ok(is_committed)
+    }
+
+    /// Reports an offset that is too old to translate, for a group that is at `existing` in the
+    /// target.
+    fn report_untranslated(
+        &self,
+        group: &str,
+        error: &ToolError,
+        offset_map: &OffsetMap,
+        existing: Offset,
+    ) {
+        let message = &error.message;
+        if offset_map.covers_target(existing) || self.untranslated_groups.borrow().contains(group) {
+            self.reporter.debug(message);
+            return;
+        }
+        self.untranslated_groups.borrow_mut().insert(group.to_owned());
+        self.reporter.warn(&format!(
+            "{message}; the group stays at offset {existing} there and may receive duplicates"
+        ));
+    }
+
+    /// Commits translated offsets. Returns false if the group does not accept them and is skipped.
+    async fn commit_in_target(
+        &self,
+        group: &str,
+        offsets: &[(TopicPartition, CommittedOffset)],
+        checkpoints: &Checkpoints,
+    ) -> Result<bool, ToolError> {
+        let admin = self.to.client.admin();
         // In a topic that is recreated meanwhile, these offsets would make the group skip records.
         let target_id = |tp: &TopicPartition| checkpoints.get(tp)?.1.target;
         let ids =
             offsets.iter().filter_map(|(tp, _)| Some((tp.clone(), target_id(tp)?))).collect_map();
-        let outcomes = admin.commit_group_offsets_by_id(group, &offsets, &ids).await?;
+        let outcomes = admin.commit_group_offsets_by_id(group, offsets, &ids).await?;
         let is_refused = |code| {
             outcomes
                 .iter()
@@ -220,25 +260,20 @@ impl Mirror<'_> {
             );
             return Ok(false);
         }
+
         if is_refused(ErrorCode::UnknownMemberId) {
             // The group is already consuming from the target.
-            if self.active_groups.borrow_mut().insert(group.to_owned()) {
+            let is_new = self.active_groups.borrow_mut().insert(group.to_owned());
+            if is_new {
                 self.reporter.warn(&format!(
                     "skipping group '{group}': it has active members in the target"
                 ));
             }
             return Ok(false);
         }
-        outcomes
-            .into_iter()
-            .try_for_each(|(_, outcome)| outcome)
-            .context("cannot commit offsets in the target")?;
-        if !before_others.is_empty() {
-            let tps = list_of(before_others);
-            self.reporter.warn(&format!(
-                "group '{group}' will consume all existing records of {tps} in the target: none \
-                 is known to be mirrored"
-            ));
+
+        for (_, outcome) in outcomes {
+            outcome.context("cannot commit offsets in the target")?;
         }
         Ok(true)
     }
@@ -257,17 +292,21 @@ impl Mirror<'_> {
         let other = positions.iter().filter_map(|(tp, at)| {
             Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?))
         });
-        for (tp, found) in
-            self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()).await?
-        {
+        let other: Vec<_> = other.collect();
+        let ends = self.from.client.admin().ends_of_epochs(&other).await?;
+        for (tp, found) in ends {
             match found {
                 Ok(None) => {}
                 Ok(Some((_, end))) => {
-                    _ = positions.entry(tp).and_modify(|at| at.offset = at.offset.min(end))
+                    if let Some(at) = positions.get_mut(&tp) {
+                        at.offset = at.offset.min(end);
+                    }
                 }
                 Err(error) => {
                     positions.remove(&tp);
-                    why = if is_unknown_topic(&error) { why } else { Some(error) };
+                    if !is_unknown_topic(&error) {
+                        why = Some(error);
+                    }
                 }
             }
         }

@@ -82,7 +82,9 @@ impl<'a> LoopDetector<'a> {
         for tp in ends.keys() {
             let Some(source) = identity(self.from, tp) else { continue };
             let lineage = lineages.entry(tp.clone()).or_default();
-            lineage.iter_mut().for_each(|upstream| upstream.via.clone_from(&source));
+            for upstream in lineage.iter_mut() {
+                upstream.via.clone_from(&source);
+            }
             lineage.insert(0, Upstream { origin: source.clone(), via: source, expires });
         }
         self.publish(&ends, lineages);
@@ -118,7 +120,8 @@ impl<'a> LoopDetector<'a> {
     /// entries at its next checkpoint.
     fn publish(&self, ends: &BTreeMap<TopicPartition, Offset>, mut own: Lineages) {
         let Some(mut existing) = self.read(self.to, ends) else { return };
-        let commits = ends.iter().map(|(tp, end)| {
+        let mut commits = Vec::new();
+        for (tp, end) in ends {
             let mut lineage = own.remove(tp).unwrap_or_default();
             let source = identity(self.from, tp);
             lineage.extend(
@@ -128,12 +131,10 @@ impl<'a> LoopDetector<'a> {
                     .flatten()
                     .filter(|upstream| Some(&upstream.via) != source.as_ref()),
             );
-            (
-                tp.clone(),
-                CommittedOffset { metadata: encode(&lineage), ..CommittedOffset::at(*end) },
-            )
-        });
-        let commits: Vec<_> = commits.collect();
+            let metadata = encode(&lineage);
+            commits.push((tp.clone(), CommittedOffset { metadata, ..CommittedOffset::at(*end) }));
+        }
+
         self.attempt(self.to, async {
             let outcomes = self
                 .to
@@ -141,7 +142,11 @@ impl<'a> LoopDetector<'a> {
                 .admin()
                 .commit_group_offsets(GROUP, &commits, Some(LIFETIME))
                 .await?;
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome).map(|()| self.failures.set(0))
+            for (_, outcome) in outcomes {
+                outcome?;
+            }
+            self.failures.set(0);
+            Ok(())
         });
     }
 
@@ -187,7 +192,8 @@ impl<'a> LoopDetector<'a> {
             }
             self.retry_at.set(Instant::now() + BACKOFF);
         }
-        if !self.has_warned.replace(true) {
+        if !self.has_warned.get() {
+            self.has_warned.set(true);
             self.reporter.warn(&format!(
                 "mirror loops may go undetected: cannot use group '{GROUP}': {why}"
             ));

@@ -210,28 +210,7 @@ impl<'a> Mirror<'a> {
         read: &BTreeSet<TopicPartition>,
     ) -> Result<StartOffsets, ToolError> {
         let follow = self.options.follows;
-        let mut tps = Vec::new();
-        let mut deleted_topics = BTreeSet::new();
-        let list = async |topic: &TopicInfo| match offsets::list_partitions(
-            self.from.client,
-            topic.name.as_str(),
-            None,
-        )
-        .await
-        {
-            Err(error) if is_unknown_topic(&error) => Ok(None),
-            found => found.map(Some),
-        };
-        for (topic, found) in
-            topics.iter().zip(self.from.wait(try_concurrently(topics.iter().map(list)))?)
-        {
-            match found {
-                None => drop(deleted_topics.insert(topic.name.clone())),
-                // Partitions added since `topics` was fetched do not exist in the target yet.
-                Some(found) => tps
-                    .extend(found.into_iter().filter(|tp| topic.partition(tp.partition).is_some())),
-            }
-        }
+        let (mut tps, mut deleted_topics) = self.list_partitions(topics)?;
         tps.retain(|tp| !read.contains(tp));
         let mut target = self.to.watermarks(&tps)?;
         if follow {
@@ -241,12 +220,14 @@ impl<'a> Mirror<'a> {
                     .collect_map(),
             )?;
         }
+
         let as_of = self.from.client.cluster();
         let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let written = if follow { Watermarks::default() } else { self.from.watermarks(&tps)? };
         let mut ends = self.from.watermarks_at(&tps, isolation)?;
         ends.warn_open_transactions(written.end_offsets(), "copied", self.reporter);
+
         let mut positions = Vec::new();
         for (tp, error) in std::mem::take(&mut ends.failed) {
             if is_unknown_topic(&error) {
@@ -269,8 +250,12 @@ impl<'a> Mirror<'a> {
                 return Err(error.into());
             }
         }
-        deleted_topics.iter().try_for_each(|topic| self.on_source_deleted(topic))?;
+
+        for topic in &deleted_topics {
+            self.on_source_deleted(topic)?;
+        }
         self.report_discontinuities(&tps, &saved, &ends, &target);
+
         let mut total = 0;
         for tp in &tps {
             let Some((start, end)) = ends.of(tp) else { continue };
@@ -292,12 +277,41 @@ impl<'a> Mirror<'a> {
                 // Checkpoint empty partitions too. Groups have offsets in them, and the next run
                 // must detect skipped records.
                 let mut offset_map = OffsetMap::default();
-                (offset_map.topic, offset_map.target) =
-                    (as_of.topic_id(&tp.topic), self.to.client.cluster().topic_id(&tp.topic));
+                offset_map.topic = as_of.topic_id(&tp.topic);
+                offset_map.target = self.to.client.cluster().topic_id(&tp.topic);
                 saved.insert(tp.clone(), (at, offset_map));
             }
         }
         Ok(StartOffsets { positions, saved, as_of, total })
+    }
+
+    /// Returns the partitions of `topics` in the source, and the topics that have been deleted
+    /// there.
+    fn list_partitions(
+        &self,
+        topics: &[TopicInfo],
+    ) -> Result<(Vec<TopicPartition>, BTreeSet<TopicName>), ClientError> {
+        let list = async |topic: &TopicInfo| {
+            let listed =
+                offsets::list_partitions(self.from.client, topic.name.as_str(), None).await;
+            match listed {
+                Err(error) if is_unknown_topic(&error) => Ok(None),
+                found => found.map(Some),
+            }
+        };
+        let listed = self.from.wait(try_concurrently(topics.iter().map(list)))?;
+
+        let mut tps = Vec::new();
+        let mut deleted_topics = BTreeSet::new();
+        for (topic, found) in topics.iter().zip(listed) {
+            let Some(found) = found else {
+                deleted_topics.insert(topic.name.clone());
+                continue;
+            };
+            // Partitions added since `topics` was fetched do not exist in the target yet.
+            tps.extend(found.into_iter().filter(|tp| topic.partition(tp.partition).is_some()));
+        }
+        Ok((tps, deleted_topics))
     }
 
     /// Reports partitions in which the run may cause duplicates or a gap.
@@ -331,6 +345,7 @@ impl<'a> Mirror<'a> {
                 }
             }
         }
+
         if !added.is_empty() {
             let names = added.into_iter().collect::<Vec<_>>().join(", ");
             self.reporter.info(&format!(
@@ -354,7 +369,10 @@ impl<'a> Mirror<'a> {
             .map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata))))
             .collect_map();
         // The offsets may have been reset manually.
-        saved.values_mut().for_each(|(at, offset_map)| offset_map.rewind(*at));
+        for (at, offset_map) in saved.values_mut() {
+            offset_map.rewind(*at);
+        }
+
         let to = self.to.client.cluster();
         saved.retain(|tp, (_, offset_map)| !from.is_recreated(&tp.topic, offset_map.topic));
         let of_others: Checkpoints = saved
@@ -370,6 +388,7 @@ impl<'a> Mirror<'a> {
                 tp.topic, self.name
             ));
         }
+
         // Older brokers have no topic ids. A target that ends before the mirrored records also
         // counts as recreated.
         saved.retain(|tp, (_, offset_map)| {
@@ -402,7 +421,9 @@ impl<'a> Mirror<'a> {
         if topics.is_empty() {
             return Ok(());
         }
-        let topics = self.prepare_topics(topics, &*self.target(&source)?)?;
+
+        let target = self.target(&source)?;
+        let topics = self.prepare_topics(topics, &target)?;
         if topics.is_empty() {
             return Ok(());
         }
@@ -413,6 +434,7 @@ impl<'a> Mirror<'a> {
             Err(error) if is_unknown_topic(&error) => return Ok(()),
             read => read?,
         }
+
         let names: BTreeSet<&str> =
             start_offsets.positions.iter().map(|(tp, ..)| tp.topic.as_str()).collect();
         if !names.is_empty() {
@@ -460,23 +482,30 @@ impl<'a> Mirror<'a> {
         select: TopicSelector<'_>,
         rejections: &mut BTreeMap<Option<(TopicPartition, u64)>, u32>,
     ) -> Option<(Copier<'_>, Checkpoints)> {
+        let undelivered = failed.first_undelivered()?;
         // Without idempotence each retry causes duplicates, so all records share one retry limit.
-        let record = Some(failed.first_undelivered()?)
-            .filter(|_| self.to.client.config().producer.is_idempotent());
-        let count = Some(rejections.entry(record).or_default())
-            .filter(|count| is_rejected_by_config(error) && **count < REJECTIONS_MAX)?;
-        match *count {
-            0 => self
-                .reporter
-                .info(&format!("{error:#}; retrying with the source's current topic configs")),
-            _ => self
-                .from
-                .wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT * *count).await }),
+        let record = self.to.client.config().producer.is_idempotent().then_some(undelivered);
+        let count = rejections.entry(record).or_default();
+        if !is_rejected_by_config(error) || *count >= REJECTIONS_MAX {
+            return None;
+        }
+
+        if *count == 0 {
+            self.reporter
+                .info(&format!("{error:#}; retrying with the source's current topic configs"));
+        } else {
+            let delay = offsets::BEST_EFFORT_TIMEOUT * *count;
+            self.from.wait(async { tokio::time::sleep(delay).await });
         }
         *count += 1;
-        self.restart(failed, select)
-            .inspect_err(|error| self.reporter.debug(&format!("{error:#}")))
-            .ok()
+
+        match self.restart(failed, select) {
+            Ok(restarted) => Some(restarted),
+            Err(error) => {
+                self.reporter.debug(&format!("{error:#}"));
+                None
+            }
+        }
     }
 
     /// Commits the progress of the failed copier and creates a new one.
@@ -488,7 +517,9 @@ impl<'a> Mirror<'a> {
         let delivered = failed.checkpoint_after_failure();
         self.commit(&delivered)?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
-        let topics = self.prepare_topics(select(&source), &*self.target(&source)?)?;
+        let selected = select(&source);
+        let target = self.target(&source)?;
+        let topics = self.prepare_topics(selected, &target)?;
         if topics.is_empty() {
             return Err(ToolError::new(ToolErrorKind::NoTopicsLeft, "no topics left to mirror"));
         }
@@ -502,7 +533,8 @@ impl<'a> Mirror<'a> {
                 *saved = complete;
             }
         }
-        Ok((self.copier(&topics, &start_offsets)?.with_totals_of(failed), start_offsets.saved))
+        let copier = self.copier(&topics, &start_offsets)?;
+        Ok((copier.with_totals_of(failed), start_offsets.saved))
     }
 
     /// Copies records until the end offsets or cancellation. Follow mode uses `select` to discover
@@ -530,32 +562,38 @@ impl<'a> Mirror<'a> {
                 cancellation,
                 &mut on_progress,
             );
-            if let (Err(error), Some(select), false) =
-                (&outcome, select, cancellation.is_cancelled())
+            if let Err(error) = &outcome
+                && let Some(select) = select
+                && !cancellation.is_cancelled()
                 && let Some(restart) =
                     self.retry_rejected(error, &mut copier, select, &mut rejections)
             {
                 (copier, checkpoints) = restart;
                 continue;
             }
-            let outcome = outcome
-                .map_err(|error| self.checkpoint_and_fail(&mut copier, error, cancellation))?;
+
+            let outcome = match outcome {
+                Ok(outcome) => outcome,
+                Err(error) => {
+                    return Err(self.checkpoint_and_fail(&mut copier, error, cancellation));
+                }
+            };
             rejections.clear();
-            let checked = self.checkpoint(
-                &mut copier,
-                &mut checkpoints,
-                &mut synced,
-                select.filter(|_| outcome == CopyOutcome::Yielded),
-            );
+
+            let discovery = if outcome == CopyOutcome::Yielded { select } else { None };
+            let checked = self.checkpoint(&mut copier, &mut checkpoints, &mut synced, discovery);
             match checked {
                 // Keep copying. The next checkpoint replaces this one.
                 Err(error) if outcome == CopyOutcome::Yielded && error.is_retriable() => {
-                    if !std::mem::replace(&mut is_behind, true) {
+                    if !is_behind {
                         self.reporter.warn(&format!("{error:#}; retrying"));
                     }
+                    is_behind = true;
                 }
-                checked => is_behind = checked.map(|()| false)?,
+                Err(error) => return Err(error),
+                Ok(()) => is_behind = false,
             }
+
             if self.options.follows && outcome == CopyOutcome::Yielded {
                 let end = |tp: &TopicPartition| {
                     checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min())
@@ -564,6 +602,7 @@ impl<'a> Mirror<'a> {
                     copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect_map(),
                 )?;
             }
+
             if outcome != CopyOutcome::Yielded {
                 break outcome;
             }
@@ -595,6 +634,7 @@ impl<'a> Mirror<'a> {
                 failure
             };
         }
+
         // The next run can learn of the truncation only from this checkpoint.
         let is_worth_a_try = |saved: &Result<_, ToolError>| {
             self.options.follows
@@ -609,6 +649,7 @@ impl<'a> Mirror<'a> {
             self.from.wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT).await });
             saved = self.commit(&delivered);
         }
+
         match saved {
             Ok(_) => failure.hint(RESTART_HINT),
             Err(error) => {
@@ -649,12 +690,16 @@ impl<'a> Mirror<'a> {
             self.commit(checkpoints)
         }?;
         self.remove_topics(copier, checkpoints, &deleted_topics, DELETED, source_deleted)?;
+
         let groups = self.sync_groups(checkpoints, synced);
         // Do not add these again yet: another broker may still list a topic that was just deleted.
         let left: BTreeSet<TopicName> =
             (&before - &copier.partitions()).into_iter().map(|tp| tp.topic).collect();
-        let discovered =
-            select.map_or(Ok(()), |select| self.discover_partitions(copier, select, &left));
+        let discovered = match select {
+            Some(select) => self.discover_partitions(copier, select, &left),
+            None => Ok(()),
+        };
+
         // Discovery may have recreated the target of a topic that gained partitions. That topic
         // must restart from the beginning.
         self.remove_topics(copier, checkpoints, &copier.topics_with_deleted_target(), LOST, lost)?;
@@ -675,24 +720,25 @@ impl<'a> Mirror<'a> {
             checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect_map();
         if !self.options.follows {
             // Avoid duplicates in the other topics.
-            drop(self.commit(checkpoints));
+            let _ = self.commit(checkpoints);
             return Err(failure(first));
         }
         copier.remove_topics(topics);
+
         // A topic recreated with fewer partitions is also removed. It resumes from this commit, so
         // write nothing more until then.
-        if let Ok(now) = self
-            .from
-            .wait(self.from.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned()))))
-        {
+        let names: Vec<_> = topics.iter().cloned().collect();
+        let metadata = self.from.wait(self.from.client.metadata(Topics::Named(&names)));
+        if let Ok(now) = metadata {
             left.retain(|tp, (_, offset_map)| {
                 now.topics
                     .get(&tp.topic)
                     .is_some_and(|topic| topic.id.is_some() && topic.id == offset_map.topic)
             });
             copier.stop_writing_current(&now);
-            drop(self.commit(&left));
+            let _ = self.commit(&left);
         }
+
         self.stop_syncing_configs(topics);
         self.reporter.info(&format!(
             "{why}: {}",
@@ -745,17 +791,20 @@ impl<'a> Mirror<'a> {
         if offsets.is_empty() {
             return Ok(deleted_topics);
         }
+
         let admin = self.from.client.admin();
         let (outcomes, can_expire) = admin
             .commit_group_offsets_preferring(&self.name, &offsets, Some(CHECKPOINT_RETENTION))
             .await?;
-        if can_expire && !self.has_reported_expiry.replace(true) {
+        if can_expire && !self.has_reported_expiry.get() {
+            self.has_reported_expiry.set(true);
             self.reporter.warn(
                 "the source cannot keep the mirror's progress beyond its \
                  offsets.retention.minutes (seven days by default); a run after a longer pause \
                  may copy records again",
             );
         }
+
         for (tp, outcome) in outcomes {
             match outcome {
                 Err(error) if is_unknown_topic(&error) => {

@@ -60,13 +60,21 @@ impl Mirror<'_> {
             self.report_discontinuities(&existing, &saved, &ends, &targets);
             Ok::<_, ToolError>(saved)
         };
+
         // Report the error and continue with the rest of the plan.
         let saved = if existing.is_empty() {
             Ok(BTreeMap::new())
         } else {
             saved().context("cannot read the progress of earlier runs")
         };
-        let saved = saved.map_err(|error| on_event(PlanEvent::Failed(error))).unwrap_or_default();
+        let saved = match saved {
+            Ok(saved) => saved,
+            Err(error) => {
+                on_event(PlanEvent::Failed(error));
+                BTreeMap::new()
+            }
+        };
+
         let left = |tp: &TopicPartition| {
             ends.of(tp).map(|(start, end)| {
                 (end - saved.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get()
@@ -75,13 +83,15 @@ impl Mirror<'_> {
         let topic_configs =
             self.to.wait(concurrently(topics.iter().map(|topic| self.plan_configs(topic, target))));
         for ((topic, tps), topic_configs) in topics.iter().zip(&each).zip(topic_configs) {
-            on_event(match self.check_schemas(topic, target).and(topic_configs) {
+            let checked = self.check_schemas(topic, target);
+            on_event(match checked.and(topic_configs) {
                 Ok(configs) => {
                     PlanEvent::Topic { topic, records: tps.iter().filter_map(left).sum(), configs }
                 }
                 Err(error) => PlanEvent::TopicFailed(topic, error),
             });
         }
+
         if let Err(error) = self.plan_groups(&each.concat(), on_event) {
             on_event(PlanEvent::Failed(error));
         }
@@ -108,9 +118,11 @@ impl Mirror<'_> {
                     on_event(PlanEvent::GroupFailed(group, share_group_error(group)))
                 }
                 Err(error) => on_event(PlanEvent::GroupFailed(group, error.into())),
-                Ok(committed) => names.extend((!committed.is_empty()).then_some(group.as_str())),
+                Ok(committed) if committed.is_empty() => {}
+                Ok(_) => names.push(group.as_str()),
             }
         }
+
         if !names.is_empty() {
             self.reporter.info(&format!(
                 "groups whose offsets would be synced, unless already ahead in the target: {}",
@@ -127,12 +139,10 @@ impl Mirror<'_> {
         target: &Cluster,
     ) -> Result<Configs, ToolError> {
         let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
-        let new = NewTopic {
-            replicas: self.options.replicas,
-            ..new_topic_like(self.from.client, topic, self.reporter)
-                .await
-                .with_context(|| in_the("source"))?
-        };
+        let like_source = new_topic_like(self.from.client, topic, self.reporter)
+            .await
+            .with_context(|| in_the("source"))?;
+        let new = NewTopic { replicas: self.options.replicas, ..like_source };
         let mut set = self
             .validate(topic, new, target.topics.get(&topic.name))
             .await
@@ -158,9 +168,8 @@ impl Mirror<'_> {
                 .create_partitions(&topic.name, partition_count(topic), &[], true)
                 .await?;
         }
-        let changes = self
-            .changes(&topic.name, &self.current_overrides(topic, &new).await, &new.configs)
-            .await?;
+        let before = self.current_overrides(topic, &new).await;
+        let changes = self.changes(&topic.name, &before, &new.configs).await?;
         self.alter(&topic.name, &changes, true).await?;
         Ok(changes
             .into_iter()

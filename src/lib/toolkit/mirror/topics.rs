@@ -47,28 +47,31 @@ impl Mirror<'_> {
                 }
             }
         }
+
         let topics = self.for_all(Side::Source, checked, async |topic, new| {
+            *new = new_topic_like(self.from.client, topic, self.reporter).await?;
             // The source's replication factor may not fit the target.
-            *new = NewTopic {
-                replicas: self.options.replicas,
-                ..new_topic_like(self.from.client, topic, self.reporter).await?
-            };
+            new.replicas = self.options.replicas;
             Ok(())
         })?;
         // Validate first. A topic hidden by ACLs looks deleted, but its checkpoints must be kept.
         let topics = self.for_all(Side::Target, topics, async |topic, new| {
             if is_new(topic) { self.validate_create(new).await } else { Ok(()) }
         })?;
+
         // Reset the checkpoints before creating the topic. In the opposite order, a crash in
         // between would make the next run skip records.
         let topics = self.for_all(Side::Source, topics, async |topic, _| {
+            if !is_new(topic) {
+                return Ok(());
+            }
             let restart = topic
                 .partitions
                 .iter()
-                .filter(|_| is_new(topic))
                 .map(|partition| (topic.tp(partition), (Offset::ZERO, OffsetMap::default())));
             self.commit_async(&restart.collect_map()).await.map(drop)
         })?;
+
         let topics = self.for_all(Side::Target, topics, async |topic, new| {
             self.prepare_topic(topic, new, target.topics.get(&topic.name)).await
         })?;
@@ -152,7 +155,10 @@ impl Mirror<'_> {
                 .admin()
                 .create_topics(&[NewTopic { configs, ..new.clone() }], validate_only)
                 .await?;
-            outcomes.into_iter().try_for_each(|(_, outcome)| outcome.map(drop))
+            for (_, outcome) in outcomes {
+                outcome?;
+            }
+            Ok(())
         })
         .await
     }
@@ -177,11 +183,10 @@ impl Mirror<'_> {
                     created?;
                     self.had_records.borrow_mut().insert(topic.name.clone(), false);
                     client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
-                    self.warn_lower_retention(
-                        &topic.name,
-                        &describe_or_empty(client, &topic.name).await,
-                        |name| new.configs.contains_key(name),
-                    )
+                    let entries = describe_or_empty(client, &topic.name).await;
+                    self.warn_lower_retention(&topic.name, &entries, |name| {
+                        new.configs.contains_key(name)
+                    })
                     .await;
                     return Ok(());
                 }
@@ -244,6 +249,7 @@ impl Mirror<'_> {
         {
             return Ok(());
         }
+
         let sources = limits_of(self.from.client, topic).await?;
         let targets = limits_of(self.to.client, topic).await?;
         for (name, target) in &targets {
@@ -262,6 +268,7 @@ impl Mirror<'_> {
                 changes.insert(name.clone(), AlterOp::Set(source));
                 continue;
             }
+
             // Either policy loses some records, so the user has to choose.
             let is_lossy =
                 name == CLEANUP_POLICY && expires(&targets) && !source.contains("delete");
@@ -299,7 +306,8 @@ impl Mirror<'_> {
                     "topic '{topic}' has {name}={target} in the target and retains less than with \
                      the source's value {source}"
                 ));
-            } else if self.lower_defaults.borrow_mut().insert(name.clone()) {
+            } else if !self.lower_defaults.borrow().contains(name) {
+                self.lower_defaults.borrow_mut().insert(name.clone());
                 self.reporter.warn(&format!(
                     "topics such as '{topic}' inherit the target's default {name}={target} and \
                      retain less than with the source's value {source}; to change one topic, run: \
@@ -336,7 +344,8 @@ impl Mirror<'_> {
         before: &Configs,
         now: &Configs,
     ) -> Result<(), ClientError> {
-        self.alter(topic, &self.changes(topic, before, now).await?, false).await
+        let changes = self.changes(topic, before, now).await?;
+        self.alter(topic, &changes, false).await
     }
 
     pub(super) async fn alter(
@@ -380,7 +389,8 @@ impl Mirror<'_> {
             let Some(name) = named.filter(|name| known.contains_key(*name)) else {
                 return Err(error);
             };
-            if self.unsupported_configs.borrow_mut().insert(name.to_owned()) {
+            let is_new = self.unsupported_configs.borrow_mut().insert(name.to_owned());
+            if is_new {
                 self.reporter.warn(&format!(
                     "the target does not support config {name}; mirroring topics without it"
                 ));
@@ -400,8 +410,10 @@ impl Mirror<'_> {
                 Err(error) if error.is_unsupported() => Ok(before.clone()),
                 now => now,
             };
-            let changed =
-                now.and_then(|now| self.to.wait(self.change(&topic, &before, &now)).map(|()| now));
+            let changed = match now {
+                Ok(now) => self.to.wait(self.change(&topic, &before, &now)).map(|()| now),
+                Err(error) => Err(error),
+            };
             match changed {
                 Ok(now) => queue.push_back((topic, now)),
                 // The copier detects deleted topics.

@@ -75,7 +75,8 @@ impl Ledger {
             configs: BTreeMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]),
             ..NewTopic::default()
         };
-        for (_, outcome) in endpoint.wait(endpoint.client.admin().create_topics(&[new], false))? {
+        let outcomes = endpoint.wait(endpoint.client.admin().create_topics(&[new], false))?;
+        for (_, outcome) in outcomes {
             if outcome.as_ref().err().and_then(ClientError::code)
                 != Some(ErrorCode::TopicAlreadyExists)
             {
@@ -118,7 +119,9 @@ impl Ledger {
                 })
             },
         )?;
-        self.sent.iter_mut().for_each(OffsetSet::normalize);
+        for sent in &mut self.sent {
+            sent.normalize();
+        }
         Ok(())
     }
 
@@ -129,7 +132,10 @@ impl Ledger {
         let topic_id = parts.next()?;
         let partition = parts.next()?.parse::<usize>().ok()?;
         let is_same_topic = topic_id == self.topic_id || topic_id == "-" || self.topic_id == "-";
-        let Some(sent) = self.sent.get_mut(partition).filter(|_| is_same_topic) else {
+        if !is_same_topic {
+            return Some(());
+        }
+        let Some(sent) = self.sent.get_mut(partition) else {
             return Some(());
         };
         for range in str::from_utf8(value).ok()?.split_terminator(',') {

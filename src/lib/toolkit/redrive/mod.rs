@@ -126,9 +126,10 @@ fn recorded_partition(
     errors: &ErrorHeaders<'_>,
     target: &TopicInfo,
 ) -> Result<Option<PartitionIndex>, ToolError> {
-    let Some(header) =
-        errors.partition.filter(|_| errors.topic == Some(target.name.as_str().as_bytes()))
-    else {
+    if errors.topic != Some(target.name.as_str().as_bytes()) {
+        return Ok(None);
+    }
+    let Some(header) = errors.partition else {
         return Ok(None);
     };
     let Some(number) = headers::number(header).and_then(|number| i32::try_from(number).ok()) else {

@@ -125,10 +125,15 @@ impl NewerState {
         for (tp, partition) in &mut self.partitions {
             let (log_start, stable_end) = stable.of(tp).unwrap_or_default();
             let (_, end) = written.of(tp).unwrap_or_default();
-            let start = partition.position.unwrap_or_else(|| partition.first_relevant(end));
+            let start = match partition.position {
+                Some(position) => position,
+                None => partition.first_relevant(end),
+            };
             partition.log_start = log_start;
             partition.position = Some(stable_end);
-            partition.keys.values_mut().for_each(|key| key.unstable = None);
+            for key in partition.keys.values_mut() {
+                key.unstable = None;
+            }
             committed.insert(tp.clone(), start.max(log_start)..stable_end);
             unstable.insert(tp.clone(), stable_end..end);
         }
@@ -147,6 +152,7 @@ impl NewerState {
                 outdated.extend(key.overtaken_letters());
             }
         }
+
         outdated.sort_unstable();
         outdated.dedup();
         Ok(outdated)

@@ -133,6 +133,7 @@ impl<'a> Originals<'a> {
         if !has_only_headers && errors.framework != Some(Framework::ShareGroup) {
             return Ok(Contents::Own);
         }
+
         let location = location(errors);
         let ahead_ms_max = match &location {
             Some((tp, _)) if has_only_headers => self.fetch_ahead_ms_max(&tp.topic),
@@ -147,6 +148,7 @@ impl<'a> Originals<'a> {
             }
             None => Err("the headers do not name a topic, a partition and an offset".to_owned()),
         };
+
         let is_too_new = |original: &Original| {
             let allowed_ms = match original.timestamp_type {
                 TimestampType::CreateTime => ahead_ms_max.saturating_add(CLOCK_SKEW_MS_MAX),
@@ -214,6 +216,7 @@ impl<'a> Originals<'a> {
                 Ok(_) => self.fetch_window(tp, offset)?,
             }
         }
+
         let records = self
             .windows
             .iter()
@@ -273,6 +276,7 @@ impl<'a> Originals<'a> {
                 Ok(())
             },
         )?;
+
         let mut bytes_len =
             window.bytes_len + self.windows.iter().map(|window| window.bytes_len).sum::<usize>();
         while bytes_len > CACHE_BYTES_MAX

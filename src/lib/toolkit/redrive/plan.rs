@@ -58,11 +58,11 @@ impl Redrive {
         reporter: &dyn Reporter,
     ) -> Result<Redrive, ToolError> {
         let source = endpoint.wait(endpoint.client.refresh_topic(&params.topic, false))?;
-        let targets = params
-            .to
-            .iter()
-            .map(|to| Target::find(endpoint, to, &source, reporter))
-            .collect::<Result<_, _>>()?;
+        let mut targets = Vec::new();
+        if let Some(to) = &params.to {
+            targets.push(Target::find(endpoint, to, &source, reporter)?);
+        }
+
         let mut ledger = Ledger::of(&source);
         if ledger.exists(endpoint)? {
             ledger.load(endpoint, None, reporter)?;
@@ -86,6 +86,7 @@ impl Redrive {
             source,
             targets,
         };
+
         let mut planner = Planner { plan, endpoint, reporter, tally: Tally::default() };
         let mut originals = Originals::new(endpoint, reporter);
         // The offset after the previous record. A range includes the markers before its record, so
@@ -154,6 +155,7 @@ impl Planner<'_> {
             );
             return Err(cannot_redrive(reason).hint(hint));
         }
+
         self.tally.count_contents(letter, errors, contents, &target.info.name);
         let of_key = record.key.and_then(|key| {
             producer.partitioner.partition_of_key(key, target.info.partitions.len())
@@ -231,6 +233,7 @@ impl Planner<'_> {
             Err(error) => return Err(error.context(UNCHECKED)),
         };
         self.plan.outdated = outdated.len() as u64;
+
         let mut by_target: BTreeMap<usize, u64> = BTreeMap::new();
         for id in &outdated {
             let (target, _, records) = &mut self.tally.counts[id.count];
@@ -239,6 +242,7 @@ impl Planner<'_> {
                 *records -= 1;
             }
         }
+
         for (target, records) in by_target {
             let name = &self.plan.targets[target].info.name;
             let action = if overwrites { "sending anyway" } else { "holding back" };
@@ -248,6 +252,7 @@ impl Planner<'_> {
                  {action}"
             ));
         }
+
         if !overwrites {
             remove_letters(&mut self.plan.selected, &outdated);
         }
@@ -339,6 +344,7 @@ impl Tally {
         for (count, text) in warnings.into_iter().filter(|(count, _)| *count > 0) {
             reporter.warn(&format!("{}: {text}", count_of(count, "record")));
         }
+
         for ((topic, target), count) in &self.foreign_originals {
             reporter.warn(&format!(
                 "{}: copying the original from topic '{topic}' to '{target}'",
@@ -365,7 +371,7 @@ fn watch_key(
         partitions.extend(target.partitions.iter().map(|partition| partition.index));
     }
     for partition in partitions {
-        let original = original.filter(|_| record.partition == Some(partition));
+        let original = if record.partition == Some(partition) { original } else { None };
         state.add(
             id,
             TopicPartition { topic: target.name.clone(), partition },
@@ -407,14 +413,15 @@ fn ranges(
             return Err(cannot_redrive(message).hint(hint));
         }
     }
+
     let stable = endpoint.watermarks_at(&tps, Isolation::ReadCommitted)?.require_all()?;
     stable.warn_open_transactions(written.end_offsets(), "read", reporter);
     let mut ranges =
         endpoint.wait(time_range::resolve(endpoint.client, params.range, &stable, reporter))?;
     if let Some(ends) = &params.ends {
-        ranges.iter_mut().for_each(|(tp, range)| {
-            range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default())
-        });
+        for (tp, range) in &mut ranges {
+            range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default());
+        }
     }
     Ok(ranges)
 }

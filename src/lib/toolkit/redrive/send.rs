@@ -61,13 +61,15 @@ impl Redrive {
         }
         // A confirmation prompt may have taken any time.
         for topic in self.targets.iter().map(|target| &target.info).chain([&self.source]) {
-            if endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?.id != topic.id {
+            let current = endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?;
+            if current.id != topic.id {
                 return Err(cannot_redrive(format!(
                     "topic '{}' was deleted and recreated after the preview",
                     topic.name
                 )));
             }
         }
+
         let ledger = Ledger::of(&self.source);
         let failure = Arc::new(OnceLock::new());
         let shared = Arc::clone(&failure);
@@ -82,12 +84,15 @@ impl Redrive {
             on_delivery,
         ))?;
         ledger.create(endpoint, &self.source)?;
+
         let mut writers = Vec::new();
         for target in &self.targets {
             let mut writer = endpoint.wait(producer.topic(&target.info.name))?;
             writer.pin(target.info.id);
             writers.push(writer);
         }
+        let ledger_writer = endpoint.wait(producer.topic(&ledger.tp.topic))?;
+
         let mut run = Run {
             plan: self,
             endpoint,
@@ -96,7 +101,7 @@ impl Redrive {
             burst: Burst::default(),
             writers,
             selected: self.selected.clone(),
-            ledger_writer: endpoint.wait(producer.topic(&ledger.tp.topic))?,
+            ledger_writer,
             ledger,
             originals: Originals::new(endpoint, reporter),
             failure: &failure,
@@ -106,6 +111,7 @@ impl Redrive {
             outcome,
         };
         run.stall.cancellation = cancellation;
+
         let result = run.send_all(on_progress, reporter);
         let outcome = run.outcome;
         drop(run);
@@ -148,6 +154,7 @@ impl Run<'_> {
             partition: Some(self.ledger.tp.partition),
             ..NewRecord::default()
         };
+
         let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
         self.ledger.load(endpoint, stored.base_offset, reporter)?;
         if !plan.params.overwrite {
@@ -162,7 +169,7 @@ impl Run<'_> {
         let ranges: Ranges = spans
             .filter_map(|(partition, selected)| Some((plan.source.tp(partition), selected.span()?)))
             .collect();
-        read_records(
+        let read = read_records(
             endpoint,
             ranges,
             endpoint.client.config().consumer.isolation,
@@ -189,8 +196,12 @@ impl Run<'_> {
                 }
                 Ok(())
             },
-        )
-        .or_else(|error| if self.outcome.is_complete { Err(error) } else { Ok(()) })?;
+        );
+
+        // After a cancellation, the records so far are committed.
+        if self.outcome.is_complete {
+            read?;
+        }
         self.commit()
     }
 
@@ -238,6 +249,7 @@ impl Run<'_> {
                 )?;
             }
         }
+
         self.stall.wait_for_all(self.producer.flush())??;
         if let Some(error) = self.failure.get() {
             return Err(error.duplicate().into());

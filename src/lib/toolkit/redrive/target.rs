@@ -38,6 +38,7 @@ impl Target {
         if is_reserved(name) {
             return Err(internal());
         }
+
         let info = endpoint.wait(endpoint.client.refresh_topic(name, false))?;
         if info.internal {
             return Err(internal());
@@ -53,6 +54,7 @@ impl Target {
                 Vec::new()
             }
         };
+
         let limit = |config: &'static str| {
             Some((value_in(&configs, config)?.parse::<usize>().ok()?, config))
         };

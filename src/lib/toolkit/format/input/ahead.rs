@@ -85,7 +85,7 @@ impl<'f> RecordParser<'f> {
         while let Some(stored) = ahead.records.pop_front_if(|stored| stored.input.start <= position)
         {
             if (stored.input.start, stored.state_before) == (position, self.documents) {
-                self.line = self.line + stored.lines_count;
+                self.line += stored.lines_count;
                 self.documents = stored.state_after;
                 return Ok(ParseStep::Record(stored.to_record(&ahead.bytes), stored.input.len()));
             }
@@ -160,6 +160,7 @@ impl Lookahead<'_> {
                     return position;
                 }
             }
+
             self.parser.warnings.0.truncate(warnings_count);
             // The end of an array suggests that the run was inside a record.
             if self.parser.documents == DocumentSplitter::Start

@@ -39,6 +39,7 @@ pub(super) fn parse<'a>(input: &'a [u8], buffer: &mut Vec<u8>) -> Option<Canonic
     if fields.enter(b"\"offset\":") {
         fields.integer()?;
     }
+
     if fields.enter(b"\"timestamp\":") {
         record.timestamp = Some(fields.integer()?);
     }
@@ -54,18 +55,24 @@ pub(super) fn parse<'a>(input: &'a [u8], buffer: &mut Vec<u8>) -> Option<Canonic
             None => json::content(fields.any_value()?).ok()?,
         };
     }
+
     if fields.enter(b"\"value\":") {
         match unescape(fields.rest, buffer) {
-            Some((len, rest)) => (buffered_len, fields.rest) = (Some(len), rest),
+            Some((len, rest)) => {
+                buffered_len = Some(len);
+                fields.rest = rest;
+            }
             None => record.value = json::content(fields.any_value()?).ok()?,
         }
     }
+
     if fields.enter(b"\"headers\":") && !fields.accept(b"[]") {
         envelope::read_headers(&mut record.headers, fields.any_value()?).ok()?;
     }
     if fields.separator != b',' || !(fields.accept(b"}\n") || fields.accept(b"}\r\n")) {
         return None;
     }
+
     let line = &input[..input.len() - fields.rest.len()];
     if !line.is_ascii() {
         str::from_utf8(line).ok()?;
@@ -84,7 +91,10 @@ impl<'a> Fields<'a> {
     /// Moves to the value of the next field, if it has this name.
     #[inline(always)]
     fn enter<const N: usize>(&mut self, name: &[u8; N]) -> bool {
-        let found = matches!(self.rest, [first, rest @ ..] if *first == self.separator && rest.first_chunk() == Some(name));
+        let found = match self.rest {
+            [first, rest @ ..] => *first == self.separator && rest.first_chunk() == Some(name),
+            [] => false,
+        };
         if found {
             self.rest = &self.rest[1 + N..];
             self.separator = b',';
@@ -132,7 +142,10 @@ impl<'a> Fields<'a> {
     #[inline(always)]
     fn any_value(&mut self) -> Option<&'a [u8]> {
         let mut scanner = Scanner::new(self.rest);
-        scanner.skip_value(1).ok().filter(|()| !scanner.has_whitespace)?;
+        scanner.skip_value(1).ok()?;
+        if scanner.has_whitespace {
+            return None;
+        }
         self.rest.split_off(..scanner.at)
     }
 }
@@ -161,6 +174,7 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
         if out.len() < len + WINDOW_LEN {
             out.resize(len + WINDOW_LEN, 0);
         }
+
         let target: &mut [u8; WINDOW_LEN] = out[len..].first_chunk_mut()?;
         // Without LTO, `copy_from_slice` can compile to a call.
         *target.first_chunk_mut::<BLOCK_LEN>()? = *source.first_chunk()?;
@@ -184,6 +198,7 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
             removed += 1;
             escape_end = from + 2;
         }
+
         let read = escape_end.max(BLOCK_LEN);
         rest = &rest[read..];
         len += read - removed;

@@ -179,17 +179,18 @@ impl Convention {
                 let inferred = match self.is_seen {
                     [true, false] => Some(0),
                     [false, true] => Some(1),
-                    [false, false] => self.default.filter(|_| allows_default),
-                    [true, true] => None,
+                    [false, false] if allows_default => self.default,
+                    [false, false] | [true, true] => None,
                 };
                 let Some(inferred) = inferred else {
-                    let ([first, second], [first_flag, second_flag]) =
-                        (readings.map(Option::unwrap_or_default), self.flags);
+                    let [first, second] = readings.map(Option::unwrap_or_default);
+                    let [first_flag, second_flag] = self.flags;
                     return Err(format!(
                         "is ambiguous: add {first_flag} for {first}, or {second_flag} for {second}"
                     ));
                 };
-                *self.relied_on.insert(inferred)
+                self.relied_on = Some(inferred);
+                inferred
             }
         };
         Ok(readings[chosen].take())

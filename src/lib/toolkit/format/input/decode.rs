@@ -106,6 +106,7 @@ impl<'a> InputDecoder<'a> {
                 count => self.prefix.extend_from_slice(&scratch[..count]),
             }
         }
+
         let (magic, encoding) = SIGNATURES
             .iter()
             .copied()
@@ -121,6 +122,7 @@ impl<'a> InputDecoder<'a> {
                 "it is a tar archive; extract it with 'tar -xOf FILE'",
             ));
         }
+
         if matches!(encoding, Encoding::Gzip | Encoding::Zstd) {
             self.layers_left -= 1;
         } else {
@@ -185,10 +187,12 @@ impl Read for Utf16Reader<'_> {
                 return Ok(count);
             }
             let is_malformed = self.undecoded.len() >= SURROGATE_PAIR_BYTES;
-            match if is_malformed { 0 } else { self.reader.read(buffer)? } {
+            let read_len = if is_malformed { 0 } else { self.reader.read(buffer)? };
+            match read_len {
                 0 if self.undecoded.is_empty() => return Ok(0),
                 0 => {
-                    let message = r"it starts with a UTF-16 byte order mark but is not valid UTF-16; -D '\n' reads binary lines";
+                    let message = "it starts with a UTF-16 byte order mark but is not valid \
+                         UTF-16; -D '\\n' reads binary lines";
                     return Err(io::Error::new(ErrorKind::InvalidData, message));
                 }
                 count => self.undecoded.extend_from_slice(&buffer[..count]),

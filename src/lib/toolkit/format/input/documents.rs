@@ -45,6 +45,7 @@ impl DocumentSplitter {
         if input.starts_with(BYTE_ORDER_MARK.as_bytes()) {
             return Ok(Frame::Padding(BYTE_ORDER_MARK.len()));
         }
+
         let indent = blanks_len(input);
         match input.get(indent) {
             None => Ok(Frame::More),
@@ -144,6 +145,7 @@ fn document(input: &[u8], at_end: bool, line: u64) -> Result<Frame<'_>, InputErr
         Err(SyntaxError::Incomplete) if !at_end => return Ok(Frame::More),
         Err(error) => error,
     };
+
     let Some(consumed) = malformed_len(input, scanner.at).or(at_end.then_some(input.len())) else {
         return Ok(Frame::More);
     };

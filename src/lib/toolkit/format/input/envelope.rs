@@ -72,6 +72,7 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
             }
         }
     }
+
     // kcat writes binary data into strings unchanged.
     if !is_kcat && str::from_utf8(document).is_err() {
         return Err(NOT_UTF8.to_owned());
@@ -92,10 +93,9 @@ pub(super) fn read_headers<'a>(
         let mut value = None;
         if item.starts_with(b"\"") {
             // Names and values alternate, in an array (kcat) or an object (kafkactl).
-            (name, value) = (
-                content(b"headers", item)?,
-                content(b"headers", items.next().ok_or("missing header value")?)?,
-            );
+            name = content(b"headers", item)?;
+            let next = items.next().ok_or("missing header value")?;
+            value = content(b"headers", next)?;
         } else if item.starts_with(b"{") {
             for (field, json) in json::members(item) {
                 match &*field {
@@ -121,9 +121,12 @@ pub(super) fn read_headers<'a>(
 }
 
 fn set<T>(slot: &mut Option<T>, what: &str, value: Option<T>) -> Result<(), String> {
-    value
-        .and_then(|value| slot.replace(value))
-        .map_or(Ok(()), |_| Err(format!("more than one field sets the {what}")))
+    let Some(value) = value else { return Ok(()) };
+    if slot.is_some() {
+        return Err(format!("more than one field sets the {what}"));
+    }
+    *slot = Some(value);
+    Ok(())
 }
 
 fn content<'a>(name: &[u8], value: &'a [u8]) -> Result<Option<Cow<'a, [u8]>>, String> {

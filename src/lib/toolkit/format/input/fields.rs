@@ -42,6 +42,7 @@ impl FieldMapping {
         if let Some(path) = &self.key {
             record.key = json::content(required("--key-field", path)?)?;
         }
+
         if let Some(path) = &self.timestamp {
             let value = required("--timestamp-field", path)?;
             let ms = json::content(value)?
@@ -52,6 +53,7 @@ impl FieldMapping {
                 format!("invalid timestamp {} in field '{path}': {expected}", excerpt(value))
             })?);
         }
+
         for (name, path) in &self.headers {
             match find(path) {
                 Some(value) => {

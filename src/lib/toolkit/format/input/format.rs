@@ -117,6 +117,7 @@ impl InputFormat {
                 }
             },
         };
+
         let mut reader = Reader { input, at: 0, at_end, sizes: Sizes::default() };
         let mut parsed = InputRecord::default();
         match reader.record(&self.pieces, &mut parsed, true) {
@@ -353,6 +354,7 @@ impl<'a> Reader<'a> {
                 Coding::Raw | Coding::Json | Coding::Fixed(_) => len,
             })?;
         }
+
         let wrong = |what| {
             Stop::Bad(format!("{what}; the declared size is {len} bytes (counted after decoding)"))
         };
@@ -529,6 +531,7 @@ fn pieces(text: &str) -> Result<Vec<Piece>, String> {
             }
         }
     }
+
     if !literal.is_empty() {
         pieces.push(Piece::Literal(literal));
     }
@@ -625,6 +628,7 @@ fn check(pieces: &[Piece], outer: bool) -> Result<(), String> {
                 false
             }
         };
+
         let ended = match pieces.get(index + 1) {
             Some(next) => matches!(next, Piece::Literal(_)),
             None => outer,

@@ -56,6 +56,7 @@ impl Header {
         else {
             return Ok(None);
         };
+
         // Delimiters that fit as many rows. Later rows may still tell them apart.
         let rivals: Vec<&Sample> = samples
             .iter()
@@ -64,6 +65,7 @@ impl Header {
         if rivals.len() > 1 && !at_end && sample.rows.len() < SAMPLE_ROWS {
             return Ok(None);
         }
+
         let sample = if rivals.len() > 1 { break_tie(rivals, warnings)? } else { sample };
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
@@ -75,6 +77,7 @@ impl Header {
         };
         let mut row = ByteRecord::new();
         RowReader::new(&input[start..][span.clone()], true, sample.delimiter).read(&mut row);
+
         let names = column_names(&row)?;
         let shown = excerpt(names.join(", ").as_bytes());
         if index > 0 {
@@ -97,6 +100,7 @@ impl Header {
         } else if names.len() == 1 && shown.contains([',', ';']) {
             warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
         }
+
         let is_padded = names.len() > 1
             && row.iter().take(names.len()).skip(1).all(|cell| cell.starts_with(b" "));
         if is_padded {
@@ -105,6 +109,7 @@ impl Header {
                  rows too",
             );
         }
+
         Ok(Some(Header {
             delimiter: sample.delimiter,
             names,
@@ -130,6 +135,7 @@ impl Header {
                 unnamed.entry(letters(&field.name)).or_default().push(field);
             }
         }
+
         let last_similar: HashMap<String, usize> =
             self.names.iter().map(|name| letters(name)).zip(0..).collect();
         let mut types = Vec::new();
@@ -139,6 +145,7 @@ impl Header {
                 types.push(field.cell_type);
                 continue;
             }
+
             let key = letters(name);
             let similar = unnamed.get(&key).map_or(&[][..], Vec::as_slice);
             let other =
@@ -387,17 +394,22 @@ fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
     if row.as_slice().starts_with(b"{\"") || row.as_slice().starts_with(b"[{") {
         return Err("the input looks like JSON; use --input json".to_owned());
     }
+
     let mut seen = BTreeSet::new();
-    let name = |(number, cell)| {
+    let mut names = Vec::new();
+    for (number, cell) in (1..=filled_width(row)).zip(row) {
         let name = match str::from_utf8(cell).map_err(|_| NOT_UTF8)?.trim() {
             "" => format!("column_{number}"),
             name => name.to_owned(),
         };
-        if seen.insert(name.clone()) {
-            Ok(name)
-        } else {
-            Err(format!("the header has two columns named '{}'; rename one", excerpt(cell)))
+        let is_new = seen.insert(name.clone());
+        if !is_new {
+            return Err(format!(
+                "the header has two columns named '{}'; rename one",
+                excerpt(cell)
+            ));
         }
-    };
-    (1..=filled_width(row)).zip(row).map(name).collect()
+        names.push(name);
+    }
+    Ok(names)
 }

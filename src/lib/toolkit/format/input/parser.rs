@@ -95,27 +95,49 @@ impl<'f> RecordParser<'f> {
     ) -> Result<ParseStep<'a>, InputError> {
         match self.framing {
             Framing::Lines { key } => {
-                let Some(ending) = self.line_ending.or_else(|| self.inspect_first_line(input, at_end)) else { return Ok(ParseStep::More) };
-                let Some((line, consumed)) = piece(&Delimiter::Byte(ending.last_byte()), input, at_end) else { return Ok(ParseStep::More) };
-                let line = if ending == LineEnding::CrLf { line.strip_suffix(b"\r").unwrap_or(line) } else { line };
+                let ending = match self.line_ending {
+                    Some(ending) => Some(ending),
+                    None => self.inspect_first_line(input, at_end),
+                };
+                let Some(ending) = ending else { return Ok(ParseStep::More) };
+                let Some((line, consumed)) =
+                    piece(&Delimiter::Byte(ending.last_byte()), input, at_end)
+                else {
+                    return Ok(ParseStep::More);
+                };
+                let line = if ending == LineEnding::CrLf {
+                    line.strip_suffix(b"\r").unwrap_or(line)
+                } else {
+                    line
+                };
                 Ok(ParseStep::Record(split_key(key.as_ref(), line), consumed))
             }
             Framing::Delimited(delimited) => Ok(delimited.step(input, at_end)),
             Framing::Whole if !at_end => Ok(ParseStep::More),
-            Framing::Whole => {
-                Ok(ParseStep::Record(InputRecord { value: Some(Cow::Borrowed(input)), ..InputRecord::default() }, input.len()))
-            }
-            Framing::Format(format) => format.step(input, at_end).inspect(|step| {
-                if matches!(step, ParseStep::Record(record, _) if record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))) {
-                    self.warnings
-                        .add("a timestamp looks like epoch seconds, but %T reads milliseconds, so \
-                             it falls in 1970; multiply it by 1000");
+            Framing::Whole => Ok(ParseStep::Record(
+                InputRecord { value: Some(Cow::Borrowed(input)), ..InputRecord::default() },
+                input.len(),
+            )),
+            Framing::Format(format) => {
+                let step = format.step(input, at_end);
+                if let Ok(ParseStep::Record(record, _)) = &step
+                    && record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))
+                {
+                    self.warnings.add(
+                        "a timestamp looks like epoch seconds, but %T reads milliseconds, so it \
+                         falls in 1970; multiply it by 1000",
+                    );
                 }
-            }),
+                step
+            }
             Framing::JsonLines => self.step_envelope(input, at_end),
             Framing::Json(fields) => limit_size(self.step_json(input, at_end, Some(fields)), input),
-            Framing::Csv(fields) => limit_size(self.step_table(input, at_end, b",;\t|", fields), input),
-            Framing::Tsv(fields) => limit_size(self.step_table(input, at_end, b"\t", fields), input),
+            Framing::Csv(fields) => {
+                limit_size(self.step_table(input, at_end, b",;\t|", fields), input)
+            }
+            Framing::Tsv(fields) => {
+                limit_size(self.step_table(input, at_end, b"\t", fields), input)
+            }
         }
     }
 
@@ -145,7 +167,8 @@ impl<'f> RecordParser<'f> {
 
     #[cold]
     fn inspect_first_line(&mut self, input: &[u8], at_end: bool) -> Option<LineEnding> {
-        let ending = *self.line_ending.insert(LineEnding::detect(input, at_end)?);
+        let ending = LineEnding::detect(input, at_end)?;
+        self.line_ending = Some(ending);
         if ending == LineEnding::Cr {
             self.warnings.add(
                 r"the input has no LF, so it is split at each CR; use -D '\n' to prevent this",
@@ -215,10 +238,10 @@ impl<'f> RecordParser<'f> {
                     json::write_compact(&mut self.compacted, json);
                     json = &self.compacted;
                 }
-                let record = fields.map_or_else(
-                    || envelope::parse(json),
-                    |fields| fields.record(json, &mut self.warnings).map(Some),
-                );
+                let record = match fields {
+                    Some(fields) => fields.record(json, &mut self.warnings).map(Some),
+                    None => envelope::parse(json),
+                };
                 let Some(record) =
                     record.map_err(|reason| InputError { reason, consumed: Some(consumed) })?
                 else {

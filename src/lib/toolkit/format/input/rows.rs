@@ -30,8 +30,9 @@ impl<'a> RowReader<'a> {
 
     /// See [`read_row`].
     pub fn read(&mut self, row: &mut ByteRecord) -> Option<usize> {
-        read_row(&self.input[self.position..], self.at_end, self.delimiter, row)
-            .inspect(|consumed| self.position += consumed)
+        let consumed = read_row(&self.input[self.position..], self.at_end, self.delimiter, row)?;
+        self.position += consumed;
+        Some(consumed)
     }
 
     pub fn position(&self) -> usize {
@@ -52,7 +53,11 @@ pub(super) fn read_row(
     row: &mut ByteRecord,
 ) -> Option<usize> {
     row.clear();
-    let mut rest = Some(&input[padding_len(input)..]).filter(|rest| !rest.is_empty())?;
+    let mut rest = &input[padding_len(input)..];
+    if rest.is_empty() {
+        return None;
+    }
+
     loop {
         let mut quoted = Vec::new();
         if let [b'"', inner @ ..] = rest {

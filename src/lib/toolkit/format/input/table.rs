@@ -89,10 +89,9 @@ impl TableParser {
                 break;
             }
             if (filled_width(&self.row)..=self.row.len()).contains(&self.types.len()) {
-                self.types
-                    .iter()
-                    .zip(&self.row)
-                    .for_each(|(cell_type, cell)| self.converter.observe(*cell_type, cell));
+                for (cell_type, cell) in self.types.iter().zip(&self.row) {
+                    self.converter.observe(*cell_type, cell);
+                }
             }
         }
     }
@@ -117,6 +116,7 @@ impl TableParser {
         if width == 0 {
             return Ok(ParseStep::Padding(consumed));
         }
+
         if width > 1 && self.header.is_repeated_by(&self.row) {
             warnings.add("skipped a row that repeats the header");
             return Ok(ParseStep::Padding(consumed));
@@ -147,6 +147,7 @@ impl TableParser {
                  rows were joined",
             );
         }
+
         if self.row.len() > CELLS_MAX {
             return Err(invalid(format!("the row has more than the limit of {CELLS_MAX} cells")));
         }
@@ -157,6 +158,7 @@ impl TableParser {
                 self.row.len()
             )));
         }
+
         if is_totals_row(&self.row) {
             warnings
                 .add("a row looks like the totals of a spreadsheet; it is read like any other row");

@@ -40,6 +40,7 @@ pub(super) fn convert(
     {
         return Ok(None);
     }
+
     let mut rewritten = None;
     if !is_extended_iso(cell) {
         rewritten = Some(match Pieces::parse(cell) {
@@ -52,6 +53,7 @@ pub(super) fn convert(
             Err(_) => to_iso(cell, order)?,
         });
     }
+
     let pieces = Pieces::parse(rewritten.as_deref().unwrap_or(cell))
         .map_err(|_| "is not a valid date or time")?;
     let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
@@ -105,10 +107,8 @@ pub(super) fn readings(text: &str) -> Readings {
         date(first, second, third)
     } else {
         // Spreadsheets write points only in locales that put the day first.
-        return [
-            date(third, second, first),
-            date(third, first, second).filter(|_| !text.contains('.')),
-        ];
+        let month_first = if text.contains('.') { None } else { date(third, first, second) };
+        return [date(third, second, first), month_first];
     };
     [only.clone(), only]
 }
@@ -159,6 +159,9 @@ fn date(year: &str, month: &str, day: &str) -> Option<String> {
             .find(|(_, full)| name.len() >= 3 && full.starts_with(&name))
             .map(|(number, _)| number)
     };
-    let year = year.parse().ok().filter(|_| year.len() == 4)?;
+    if year.len() != 4 {
+        return None;
+    }
+    let year = year.parse().ok()?;
     Some(Date::new(year, month.parse().ok().or_else(named)?, day.parse().ok()?).ok()?.to_string())
 }

@@ -25,6 +25,7 @@ fn read(cell: &str, mark: char, other_mark: char) -> Option<String> {
     {
         return None;
     }
+
     let mut number = String::with_capacity(cell.len() + 1);
     number.push_str(sign);
     match whole.chars().find(|c| !c.is_ascii_digit()) {
@@ -39,11 +40,15 @@ fn read(cell: &str, mark: char, other_mark: char) -> Option<String> {
                 } else {
                     group.len() == 3
                 };
-                number.push_str(Some(group).filter(|group| fits && is_digits(group))?);
+                if !fits || !is_digits(group) {
+                    return None;
+                }
+                number.push_str(group);
             }
         }
         Some(_) => return None,
     }
+
     if !fraction.is_empty() {
         number.extend([".", fraction]);
     }

@@ -1,5 +1,4 @@
-//! Merges partitions by timestamp. Kafka reads only forwards, so each partition is read in windows
-//! that move towards its start.
+//! Merges the matches of all partitions by timestamp, for a page that a later one can continue.
 //!
 //! Offsets order the rows of a partition, and timestamps decide which partition is next. The rows
 //! returned from a partition are therefore always a suffix of its matches, and one offset per
@@ -8,9 +7,10 @@
 //! The comments describe the newest-first order. For oldest first, offsets and timestamps are
 //! mirrored as they enter and leave.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
+use super::partition::{Match, PartitionSearch};
 use crate::types::CollectMap as _;
 
 /// Bounds the rows that are buffered for all partitions together. Each partition may buffer at
@@ -20,9 +20,12 @@ const BUFFERED_ROWS_MAX: usize = 4096;
 const ROUND_OFFSETS_MAX: i64 = 1 << 21;
 const WINDOW_GROWTH: i64 = 4;
 
+/// The order of the rows.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Order {
+    /// From the end of the ranges.
     NewestFirst,
+    /// From their start.
     OldestFirst,
 }
 
@@ -45,45 +48,57 @@ impl Order {
 /// The first and the last timestamp that were read from each partition.
 pub type Timestamps = BTreeMap<i32, (i64, i64)>;
 
-pub struct Merge<T> {
+/// The search for one page of rows. Partitions are identified by their index.
+pub struct Page<T> {
     order: Order,
     partitions: BTreeMap<i32, Partition<T>>,
     rows_per_partition: usize,
 }
 
 struct Partition<T> {
-    unread: Range<i64>,
+    search: PartitionSearch<Entry<T>>,
     window_len: i64,
-    /// The timestamp at the end of `unread`, which estimates the newest unread record.
+    /// The timestamp at the end of the unread offsets, which estimates the newest unread record.
     frontier: i64,
-    /// `(offset, timestamp, row)` in offset order.
-    rows: VecDeque<(i64, i64, T)>,
-    /// Whether the current window had more matches than `rows` may hold.
-    overflowed: bool,
+}
+
+struct Entry<T> {
+    offset: i64,
+    timestamp: i64,
+    row: T,
+}
+
+impl<T> Match for Entry<T> {
+    fn offset(&self) -> i64 {
+        self.offset
+    }
+
+    fn timestamp(&self) -> i64 {
+        self.timestamp
+    }
 }
 
 impl<T> Partition<T> {
     fn needs_read(&self) -> bool {
-        self.rows.is_empty() && !self.unread.is_empty()
+        self.search.found.is_empty() && !self.search.unread.is_empty()
     }
 
     fn newest(&self) -> Option<i64> {
-        self.rows.back().map(|(_, timestamp, _)| *timestamp)
+        self.search.found.back().map(Entry::timestamp)
     }
 }
 
-impl<T> Merge<T> {
-    pub fn new(ranges: BTreeMap<i32, Range<i64>>, page_len: usize, order: Order) -> Merge<T> {
+impl<T> Page<T> {
+    /// Starts a search for up to `page_len` rows in `ranges`.
+    pub fn new(ranges: BTreeMap<i32, Range<i64>>, page_len: usize, order: Order) -> Page<T> {
         let rows_per_partition = (BUFFERED_ROWS_MAX / ranges.len().max(1)).clamp(1, page_len);
         let window_len = rows_per_partition as i64;
         let partition = |unread| Partition {
-            unread,
+            search: PartitionSearch::new(unread, rows_per_partition),
             window_len,
             frontier: i64::MAX,
-            rows: VecDeque::new(),
-            overflowed: false,
         };
-        Merge {
+        Page {
             order,
             partitions: ranges
                 .into_iter()
@@ -100,9 +115,7 @@ impl<T> Merge<T> {
             .partitions
             .iter()
             .filter(|(_, partition)| partition.needs_read() && Some(partition.frontier) > newest);
-        let window = |Partition { unread, window_len, .. }: &Partition<T>| {
-            unread.start.max(unread.end - window_len)..unread.end
-        };
+        let window = |partition: &Partition<T>| partition.search.window(partition.window_len);
         blocking
             .map(|(index, partition)| (*index, self.order.range(&window(partition))))
             .collect_map()
@@ -111,14 +124,11 @@ impl<T> Merge<T> {
     /// Adds a match of the current window, in offset order.
     pub fn push(&mut self, index: i32, offset: i64, timestamp: i64, row: T) {
         let Some(partition) = self.partitions.get_mut(&index) else { return };
-        let entry = (self.order.point(offset), self.order.point(timestamp), row);
+        let entry =
+            Entry { offset: self.order.point(offset), timestamp: self.order.point(timestamp), row };
         match self.order {
-            Order::NewestFirst => partition.rows.push_back(entry),
-            Order::OldestFirst => partition.rows.push_front(entry),
-        }
-        if partition.rows.len() > self.rows_per_partition {
-            partition.rows.pop_front();
-            partition.overflowed = true;
+            Order::NewestFirst => partition.search.push_back(entry),
+            Order::OldestFirst => partition.search.push_front(entry),
         }
     }
 
@@ -131,27 +141,22 @@ impl<T> Merge<T> {
     ) {
         for (index, window) in windows {
             let Some(partition) = self.partitions.get_mut(index) else { continue };
-            if let Some((offset, timestamp, _)) =
-                partition.rows.front().filter(|_| partition.overflowed)
+            if let Some(earliest_kept) =
+                partition.search.finish_window(self.order.range(window).start)
             {
                 // The dropped matches are read again if the page needs them.
-                partition.unread.end = *offset;
-                partition.frontier = *timestamp;
-                partition.overflowed = false;
+                partition.frontier = earliest_kept.timestamp;
                 partition.window_len = self.rows_per_partition as i64;
-            } else {
-                partition.unread.end = self.order.range(window).start;
-                if let Some(&(first, last)) = timestamps.get(index) {
-                    partition.frontier = self.order.point(if self.order == Order::OldestFirst {
-                        last
-                    } else {
-                        first
-                    });
-                }
-                if was_quick {
-                    partition.window_len = (partition.window_len * WINDOW_GROWTH)
-                        .min(1 + ROUND_OFFSETS_MAX / windows.len() as i64);
-                }
+                continue;
+            }
+
+            if let Some(&(first, last)) = timestamps.get(index) {
+                let outer = if self.order == Order::OldestFirst { last } else { first };
+                partition.frontier = self.order.point(outer);
+            }
+            if was_quick {
+                partition.window_len = (partition.window_len * WINDOW_GROWTH)
+                    .min(1 + ROUND_OFFSETS_MAX / windows.len() as i64);
             }
         }
     }
@@ -161,31 +166,34 @@ impl<T> Merge<T> {
         if !self.windows().is_empty() {
             return None;
         }
-        self.partitions
-            .values_mut()
-            .max_by_key(|partition| partition.newest())?
-            .rows
-            .pop_back()
-            .map(|(_, _, row)| row)
+        let newest = self.partitions.values_mut().max_by_key(|partition| partition.newest())?;
+        let entry = newest.search.found.pop_back()?;
+        Some(entry.row)
     }
 
+    /// Returns the number of offsets that are left to read.
     pub fn unread_count(&self) -> i64 {
         self.partitions
             .values()
-            .map(|partition| (partition.unread.end - partition.unread.start).max(0))
+            .map(|partition| (partition.search.unread.end - partition.search.unread.start).max(0))
             .sum()
     }
 
+    /// Returns whether all rows have been returned.
     pub fn is_finished(&self) -> bool {
-        self.partitions
-            .values()
-            .all(|partition| partition.rows.is_empty() && partition.unread.is_empty())
+        self.partitions.values().all(|partition| {
+            partition.search.found.is_empty() && partition.search.unread.is_empty()
+        })
     }
 
     /// Returns the offset of each partition below which no row has been returned.
     pub fn cursor(&self) -> impl Iterator<Item = (i32, i64)> {
         let end = |partition: &Partition<T>| {
-            partition.rows.back().map_or(partition.unread.end, |row| row.0 + 1)
+            partition
+                .search
+                .found
+                .back()
+                .map_or(partition.search.unread.end, |entry| entry.offset + 1)
         };
         self.partitions
             .iter()
@@ -204,10 +212,10 @@ mod tests {
             (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
         let mut rows = Vec::new();
         while ranges.values().any(|range| !range.is_empty()) {
-            let mut merge = Merge::new(ranges, page_len, order);
+            let mut page = Page::new(ranges, page_len, order);
             let page_end = rows.len() + page_len;
-            while rows.len() < page_end && !merge.is_finished() {
-                let windows = merge.windows();
+            while rows.len() < page_end && !page.is_finished() {
+                let windows = page.windows();
                 let mut timestamps = Timestamps::new();
                 for (index, offset) in windows
                     .iter()
@@ -216,11 +224,11 @@ mod tests {
                     let (timestamp, matches) = logs[index as usize][offset as usize];
                     timestamps.entry(index).or_insert((timestamp, timestamp)).1 = timestamp;
                     if matches {
-                        merge.push(index, offset, timestamp, (timestamp, index, offset));
+                        page.push(index, offset, timestamp, (timestamp, index, offset));
                     }
                 }
-                merge.complete(&windows, &timestamps, true);
-                rows.extend(merge.pop());
+                page.complete(&windows, &timestamps, true);
+                rows.extend(page.pop());
             }
             let rest = |index: i32, at| {
                 if order == Order::OldestFirst {
@@ -229,7 +237,7 @@ mod tests {
                     0..at
                 }
             };
-            ranges = merge.cursor().map(|(index, at)| (index, rest(index, at))).collect();
+            ranges = page.cursor().map(|(index, at)| (index, rest(index, at))).collect();
         }
         rows
     }
