@@ -65,12 +65,16 @@ impl Backlog {
             let start = committed.unwrap_or(log_start);
             uncommitted += u64::from(committed.is_none() && log_start < end);
             offsets::warn_skipped(&out, tp, start..log_start, None);
-            ahead.extend((start > end).then(|| tp.clone()));
+            if start > end {
+                ahead.push(tp.clone());
+            }
             starts.insert(tp.clone(), start.max(log_start));
         }
+
         // A group that uses `read_uncommitted` may be past the last stable offset, but not past the
         // high watermark.
-        for (tp, end) in session.watermarks(&ahead)?.end_offsets() {
+        let written = session.watermarks(&ahead)?;
+        for (tp, end) in written.end_offsets() {
             if let Some(start) = starts.get(&tp).filter(|start| **start > end) {
                 out.warn(format!(
                     "the backlog in {tp} is unknown: offset {start} of group '{group}' is past \
@@ -78,6 +82,7 @@ impl Backlog {
                 ));
             }
         }
+
         if uncommitted > 0 {
             out.info(format!(
                 "group '{group}' has no committed offset in {}; reading from the start there",

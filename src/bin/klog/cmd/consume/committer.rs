@@ -102,10 +102,12 @@ impl Committer {
         }
         let changed = self.changed(consumer, positions);
         if !changed.is_empty() {
-            let ((sender, response), commit) =
-                (oneshot::channel(), consumer.commit_each(&to_commit(consumer, &changed)));
-            let task =
-                tokio::spawn(async move { drop(sender.send(commit.await)) }.boxed()).abort_handle();
+            let (sender, response) = oneshot::channel();
+            let commit = consumer.commit_each(&to_commit(consumer, &changed));
+            let send_response = async move {
+                let _ = sender.send(commit.await);
+            };
+            let task = tokio::spawn(send_response.boxed()).abort_handle();
             self.in_flight = Some(InFlightCommit { offsets: changed, task, response });
         }
         Ok(())
@@ -167,7 +169,9 @@ impl Committer {
         let mut retriable = None;
         for (tp, result) in results {
             match (result, offsets.get(&tp)) {
-                (Ok(()), Some(offset)) => drop(self.committed.insert(tp, *offset)),
+                (Ok(()), Some(offset)) => {
+                    self.committed.insert(tp, *offset);
+                }
                 (Ok(()), None) => {}
                 (Err(error), _) => retriable = self.handle_error(error)?.or(retriable),
             }
@@ -183,7 +187,7 @@ impl Committer {
         self.was_evicted |=
             matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
         self.out.debug(format!("offset commit failed: {error}"));
-        Ok(Some(error).filter(|_| failure == CommitFailure::Retriable))
+        if failure == CommitFailure::Retriable { Ok(Some(error)) } else { Ok(None) }
     }
 }
 

@@ -8,7 +8,7 @@ use klog::toolkit::format::jsonl::Embed;
 use klog::toolkit::format::record::{HeaderView, RecordView};
 use klog::toolkit::redrive::binary_number;
 
-use super::command::{ConsumeArgs, OutputType, ValueType};
+use super::args::{ConsumeArgs, OutputType, ValueType};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
@@ -46,10 +46,16 @@ impl DecodingOptions {
         {
             return Ok(None);
         }
+
         let options = if is_implicit {
-            let found = registry::find(ctx, url)
-                .inspect_err(|error| out.warn(format!("records are not decoded: {error:#}")));
-            let Ok(registry @ Some(_)) = found else { return Ok(None) };
+            let registry = match registry::find(ctx, url) {
+                Ok(None) => return Ok(None),
+                Ok(registry) => registry,
+                Err(error) => {
+                    out.warn(format!("records are not decoded: {error:#}"));
+                    return Ok(None);
+                }
+            };
             let key = if uses_key(args, out) { Decoding::Auto } else { Decoding::Raw };
             let raw = DecodingOptions::parse(&[], url, false, is_structured(args, out), ctx)?;
             DecodingOptions { key, value: Decoding::Auto, registry, is_implicit, ..raw }
@@ -91,6 +97,7 @@ impl DecodingOptions {
         let needs_registry = [&key, &value]
             .iter()
             .any(|decoding| matches!(decoding, Decoding::Auto | Decoding::Registered(_)));
+        let registry = if needs_registry { Some(registry::require(ctx, url)?) } else { None };
         Ok(DecodingOptions {
             key,
             value,
@@ -98,7 +105,7 @@ impl DecodingOptions {
             decodes_known_headers: for_headers
                 .iter()
                 .any(|argument| argument.as_str() == KNOWN_HEADERS),
-            registry: needs_registry.then(|| registry::require(ctx, url)).transpose()?,
+            registry,
             is_implicit: false,
             embeds_value: true,
             is_structured,
@@ -145,6 +152,7 @@ fn parse_all(arguments: &[&String]) -> Result<(Decoding, Decoding), Failure> {
                 .hint("use -s key=TYPE -s value=TYPE"));
         }
     }
+
     let both = both.unwrap_or(Decoding::Raw);
     // Topics with a value schema often have plain keys.
     let key = key.unwrap_or_else(|| match &both {
@@ -240,10 +248,10 @@ impl<'a> RecordDecoder<'a> {
         let embeds_value = self.value.options.embeds_value;
         let key = self.key.decode(record, record.key)?;
         let value = self.value.decode(record, record.value)?;
-        let embed = match (
-            key.is_some_and(|(_, is_json)| is_json),
-            value.map_or(embed == Embed::Value, |(_, is_json)| is_json && embeds_value),
-        ) {
+        let nests_key = key.is_some_and(|(_, is_json)| is_json);
+        let nests_value =
+            value.map_or(embed == Embed::Value, |(_, is_json)| is_json && embeds_value);
+        let embed = match (nests_key, nests_value) {
             (false, false) => Embed::Nothing,
             (false, true) => Embed::Value,
             (true, false) => Embed::Key,
@@ -261,12 +269,14 @@ impl<'a> RecordDecoder<'a> {
         if self.headers.is_empty() && !decodes_known {
             return Ok(Vec::new());
         }
-        let decode = |header: &HeaderView<'_>| {
+
+        let mut texts = Vec::with_capacity(record.headers.len());
+        for header in record.headers {
             let named = self.headers.iter_mut().rfind(|(name, _)| name.as_bytes() == header.name);
             let Some(((name, deserializer), bytes)) = named.zip(header.value) else {
-                return Ok(binary_number(header)
-                    .filter(|_| decodes_known)
-                    .map(|number| number.to_string().into_bytes()));
+                let number = if decodes_known { binary_number(header) } else { None };
+                texts.push(number.map(|number| number.to_string().into_bytes()));
+                continue;
             };
             let mut text = Vec::new();
             let decoded =
@@ -277,9 +287,9 @@ impl<'a> RecordDecoder<'a> {
                     );
                     Failure { message, ..error.into() }
                 })?;
-            Ok(decoded.map(|_| text))
-        };
-        record.headers.iter().map(decode).collect()
+            texts.push(decoded.map(|_| text));
+        }
+        Ok(texts)
     }
 }
 
@@ -290,7 +300,8 @@ impl PartDecoder<'_> {
         record: &RecordView<'_>,
         bytes: Option<&[u8]>,
     ) -> Result<Option<(&[u8], bool)>, Failure> {
-        let (Some(bytes), part) = (bytes, self.part) else { return Ok(None) };
+        let Some(bytes) = bytes else { return Ok(None) };
+        let part = self.part;
         let header = record
             .headers
             .iter()
@@ -311,6 +322,7 @@ impl PartDecoder<'_> {
             Ok(decoded) => return Ok(decoded.map(|decoded| (&self.buffer[..], decoded.is_json))),
             Err(error) => error,
         };
+
         let message = format!(
             "cannot decode the {part} at {}-{}, offset {}: {error}",
             record.topic, record.partition, record.offset
@@ -324,7 +336,9 @@ impl PartDecoder<'_> {
                 failure.hint(format!("-s {part}=raw prints {part}s as they are stored"))
             });
         }
-        if !std::mem::replace(&mut self.has_warned, true) || is_registry_failure {
+
+        if !self.has_warned || is_registry_failure {
+            self.has_warned = true;
             self.options
                 .out
                 .warn(format!("{message}; such {part}s are printed as they are stored"));

@@ -2,26 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use klog::client::Fetched;
-use klog::types::{Offset, TopicPartition};
+use klog::types::Offset;
 
 use super::merge::{Item, Merge, WaitPolicy};
 use super::owned_record::OwnedRecord;
 use super::parallel::Printing;
 use super::plan::Plan;
-use super::stdout::{FlushProgress, FlushUntil};
-use super::{Interrupted, POLL_TIMEOUT, Reader};
-
-/// Why the remaining records of a fetch are not printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum StopReason {
-    RangeEnd,
-    CountReached,
-    /// The partition is being revoked, and the rebalance is waiting for this member.
-    Revoked,
-}
+use super::reader::{Reader, StopReason};
+use super::stdout::FlushUntil;
+use super::timeouts::POLL_TIMEOUT;
 
 impl Reader<'_> {
     /// Prints the records before the end of the range. Returns whether `-c` is reached.
@@ -34,65 +26,19 @@ impl Reader<'_> {
         let tp = fetched.tp();
         let end = plan.end(tp);
         let index = self.stdout.index(tp);
-        match self
-            .print_batches(Printing { fetched, index, end, count })
-            .break_value()
-            .transpose()?
-        {
+        let flow = self.print_batches(Printing { fetched, index, end, count });
+        match flow.break_value().transpose()? {
             Some(StopReason::CountReached) => return Ok(true),
             Some(StopReason::Revoked) => return Ok(false),
             Some(StopReason::RangeEnd) | None => (),
         }
         // Transaction markers, aborted records and filtered records also count as consumed.
         self.stdout.skip_to(index, read_up_to(fetched, end));
-        if plan.advance(tp, fetched.next_offset()) {
+        let is_finished = plan.advance(tp, fetched.next_offset());
+        if is_finished {
             self.consumer.pause(tp);
         }
         Ok(false)
-    }
-
-    /// Completes a record in the buffer and flushes if that is due. Returns the reason to stop
-    /// after it, if any.
-    #[inline(always)] // a call costs 10 % more CPU for plain output
-    pub(super) fn finish_record(
-        &mut self,
-        tp: &TopicPartition,
-        index: usize,
-        next: Offset,
-        count: Option<u64>,
-    ) -> anyhow::Result<Option<StopReason>> {
-        if let Some(failure) = self.printer.error.take() {
-            return Err(failure.into());
-        }
-        let is_due = self.stdout.end_record(index, next);
-        if count.is_some_and(|count| self.printer.printed >= count) {
-            return Ok(Some(StopReason::CountReached));
-        }
-        if is_due {
-            self.flush_stdout(FlushUntil::Written)?;
-        }
-        Ok((is_due && self.consumer.is_revocation_pending(tp)).then_some(StopReason::Revoked))
-    }
-
-    /// Flushes stdout, and keeps committing while a slow reader catches up. A signal ends the wait
-    /// with [`Interrupted`].
-    pub(super) fn flush_stdout(&mut self, until: FlushUntil) -> anyhow::Result<()> {
-        let started = Instant::now();
-        let bytes_len = self.stdout.buffered_len();
-        loop {
-            let progress = self.stdout.flush(until, POLL_TIMEOUT)?;
-            if progress != FlushProgress::Stalled {
-                self.consumer.keep_alive();
-            }
-            self.commit_if_due()?;
-            if self.shutdown.is_requested() {
-                return Err(Interrupted.into());
-            }
-            if progress == FlushProgress::Complete {
-                self.stdout.adjust_step(bytes_len, started.elapsed());
-                return Ok(());
-            }
-        }
     }
 
     /// Adds the records before the end of the range to the merge. Returns whether `-c` is reached.
@@ -118,7 +64,8 @@ impl Reader<'_> {
         if *in_group {
             merge.push(tp, Item::SkipTo(read_up_to(fetched, end)));
         }
-        if plan.advance(tp, fetched.next_offset()) {
+        let is_finished = plan.advance(tp, fetched.next_offset());
+        if is_finished {
             self.consumer.pause(tp);
         }
         if merge.is_due() { self.emit_merged(count, plan, false) } else { Ok(false) }
@@ -155,21 +102,18 @@ impl Reader<'_> {
                 .zip(self.consumer.cached_end_offset(tp))
                 .is_some_and(|(position, end)| position < end)
         };
-        let behind: BTreeSet<_> = match is_final {
-            true => plan
-                .open()
+        let behind: BTreeSet<_> = if is_final {
+            plan.open()
                 .iter()
                 .filter(|tp| has_more(tp))
                 .chain(plan.existing_ends().map(|(tp, _)| tp))
-                .collect(),
+                .collect()
+        } else {
             // An empty queue proves that a partition has no older record only once the consumer has
             // caught up with its leader.
-            false => plan
-                .open()
-                .iter()
-                .filter(|tp| !plan.has_end() && self.consumer.is_behind(tp))
-                .collect(),
+            plan.open().iter().filter(|tp| !plan.has_end() && self.consumer.is_behind(tp)).collect()
         };
+
         let active_count = if plan.has_end() { plan.open().len() } else { behind.len() };
         for (tp, item) in merge.round(WaitPolicy { open: plan.open(), wait_max, behind }) {
             let index = self.stdout.index(tp);
@@ -187,6 +131,7 @@ impl Reader<'_> {
                 }
             }
         }
+
         let budget = merge.budget(active_count);
         let pause_changes = merge.pause_changes(budget);
         self.consumer.enable_merge_mode(merge.fetch_bytes(budget, active_count));
@@ -233,6 +178,7 @@ impl Reader<'_> {
                 plan.advance(&tp, next);
             }
         }
+
         let count_reached = self.emit_merged(count, plan, false)?;
         self.flush_stdout(FlushUntil::Written)?;
         Ok(count_reached)

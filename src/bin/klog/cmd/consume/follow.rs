@@ -1,161 +1,16 @@
 //! Handles changes in follow mode: new partitions, new topics that match a pattern, recreated
 //! topics and unresponsive leaders.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use klog::client::{Client, ClientError, Cluster, OffsetSpec, Position, TopicInfo, Topics};
+use klog::client::{ClientError, Cluster, OffsetSpec, Position};
 use klog::toolkit::offsets::BEST_EFFORT_TIMEOUT;
-use klog::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
-use regex::Regex;
-use tokio::task::JoinHandle;
+use klog::types::{BrokerId, CollectMap as _, Offset, TopicPartition};
 
 use super::plan::Plan;
-use super::{NOTICE_AFTER, Reader};
-
-/// A partition that matched a pattern is forgotten after it is missing from this many metadata
-/// refreshes, which is one minute by default. If it reappears sooner, it resumes at its position.
-const MISSED_MAX: u32 = 12;
-
-/// The topics to consume.
-#[derive(Clone, Debug)]
-pub enum Subscription {
-    Named(Vec<TopicName>),
-    /// The non-internal topics whose whole name matches one of these patterns. Each has its source
-    /// text.
-    Patterns(Vec<(String, Regex)>),
-}
-
-/// Finds new partitions by refreshing the metadata in the background, every `metadata.max.age.ms`.
-#[derive(Debug)]
-pub struct PartitionWatcher {
-    client: Client,
-    subscription: Subscription,
-    /// The value of `-p`.
-    partitions: Option<BTreeSet<i32>>,
-    /// The partitions of deleted topics, each with the number of refreshes since the deletion.
-    deleted: BTreeMap<TopicPartition, u32>,
-    next_check: Instant,
-    refresh: Option<JoinHandle<Result<Arc<Cluster>, ClientError>>>,
-}
-
-impl Subscription {
-    /// Returns the subscribed topics in `cluster`.
-    pub fn select<'c>(&self, cluster: &'c Cluster) -> Vec<&'c TopicInfo> {
-        match self {
-            Subscription::Named(names) => {
-                names.iter().filter_map(|name| cluster.topics.get(name)).collect()
-            }
-            Subscription::Patterns(patterns) => {
-                let is_match = |topic: &&TopicInfo| {
-                    !topic.internal
-                        && patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str()))
-                };
-                cluster.topics.values().filter(is_match).collect()
-            }
-        }
-    }
-}
-
-impl PartitionWatcher {
-    pub fn new(
-        client: &Client,
-        subscription: Subscription,
-        partitions: Option<BTreeSet<i32>>,
-    ) -> PartitionWatcher {
-        let next_check = Instant::now() + client.config().metadata_age_max;
-        PartitionWatcher {
-            client: client.clone(),
-            subscription,
-            partitions,
-            deleted: BTreeMap::new(),
-            next_check,
-            refresh: None,
-        }
-    }
-
-    /// Records that the topic of `tp` was deleted, so that `tp` counts as new when it reappears.
-    pub fn mark_deleted(&mut self, tp: &TopicPartition) {
-        self.deleted.insert(tp.clone(), 0);
-    }
-
-    /// Removes and returns the partitions that have been missing for too long. Only patterns need
-    /// this, because they can match an unlimited number of topics over time.
-    fn take_expired(&mut self) -> BTreeSet<TopicPartition> {
-        let is_unbounded = matches!(self.subscription, Subscription::Patterns(_));
-        self.deleted
-            .extract_if(.., |_, missed| is_unbounded && *missed >= MISSED_MAX)
-            .map(|(tp, _)| tp)
-            .collect()
-    }
-
-    /// Returns the new partitions if a refresh has completed, and starts a refresh if one is due.
-    /// Never waits.
-    pub async fn poll(
-        &mut self,
-        assigned: impl FnOnce() -> BTreeSet<TopicPartition>,
-    ) -> Option<Vec<TopicPartition>> {
-        let Some(refresh) = self.refresh.take_if(|refresh| refresh.is_finished()) else {
-            if self.refresh.is_none() && self.next_check <= Instant::now() {
-                let client = self.client.clone();
-                let subscription = self.subscription.clone();
-                self.refresh = Some(tokio::spawn(async move {
-                    match subscription {
-                        Subscription::Named(names) => client.metadata(Topics::Named(&names)).await,
-                        Subscription::Patterns(_) => client.metadata(Topics::All).await,
-                    }
-                }));
-            }
-            return None;
-        };
-        self.next_check = Instant::now() + self.client.config().metadata_age_max;
-        // Ignore a failure, because the next refresh retries.
-        let cluster = refresh.await.ok()?.ok()?;
-        let assigned = assigned();
-        self.deleted.values_mut().for_each(|missed| *missed = missed.saturating_add(1));
-        let tps = self
-            .subscription
-            .select(&cluster)
-            .into_iter()
-            .flat_map(|topic| topic.partitions.iter().map(|partition| topic.tp(partition)));
-        let tps = tps.filter(|tp| {
-            self.partitions
-                .as_ref()
-                .is_none_or(|partitions| partitions.contains(&tp.partition.get()))
-        });
-        Some(tps.filter(|tp| self.deleted.remove(tp).is_some() || !assigned.contains(tp)).collect())
-    }
-}
-
-/// Finds the partitions that keep waiting for their leader.
-#[derive(Debug)]
-pub struct StallDetector {
-    next_check: Instant,
-    /// The partitions that were waiting at the previous check.
-    suspected: BTreeSet<TopicPartition>,
-    /// The partitions that already had a warning.
-    reported: BTreeSet<TopicPartition>,
-}
-
-impl StallDetector {
-    pub fn new(reported: BTreeSet<TopicPartition>) -> StallDetector {
-        StallDetector { next_check: Instant::now(), suspected: BTreeSet::new(), reported }
-    }
-
-    /// Returns the unreported partitions that were also waiting at the previous check. One check is
-    /// not enough, because a leader may just have changed or received its request.
-    fn update(&mut self, waiting: BTreeSet<TopicPartition>) -> BTreeSet<TopicPartition> {
-        let before = std::mem::replace(&mut self.suspected, waiting);
-        let stalled: BTreeSet<_> = before
-            .intersection(&self.suspected)
-            .filter(|tp| !self.reported.contains(*tp))
-            .cloned()
-            .collect();
-        self.reported.extend(stalled.iter().cloned());
-        stalled
-    }
-}
+use super::reader::Reader;
+use super::timeouts::NOTICE_AFTER;
 
 impl Reader<'_> {
     /// Starts to consume partitions that have become available, and warns about stalled ones.
@@ -176,16 +31,16 @@ impl Reader<'_> {
             // A partition that was missing resumes at its position. The consumer restarts it if the
             // topic was recreated.
             let before = self.consumer.position(&tp).map_or(Position::Earliest, Position::At);
-            if self.consumer.seek(&tp, before).is_ok() {
+            let is_assigned = self.consumer.seek(&tp, before).is_ok();
+            if is_assigned {
                 self.consumer.resume(&tp);
-            } else if self
-                .consumer
-                .assign_more(&[(tp.clone(), Position::Earliest)], &Cluster::default())
-                .await
-                .is_err()
-            {
-                // The partition was deleted again, which is not an error.
-                continue;
+            } else {
+                let start = [(tp.clone(), Position::Earliest)];
+                let assigned = self.consumer.assign_more(&start, &Cluster::default()).await;
+                if assigned.is_err() {
+                    // The partition was deleted again, which is not an error.
+                    continue;
+                }
             }
             self.out.debug(format!("found new partition {tp}"));
             plan.add(tp);
@@ -202,6 +57,7 @@ impl Reader<'_> {
         if starts.is_empty() {
             return Ok(());
         }
+
         let client = self.consumer.client();
         let request: Vec<(TopicPartition, OffsetSpec)> =
             starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
@@ -243,12 +99,11 @@ impl Reader<'_> {
         let waiting =
             plan.open().iter().filter(|tp| self.consumer.waits_for_leader(tp)).cloned().collect();
         let stalled = self.stalls.update(waiting);
-        stall_warnings(
-            &self.consumer.client().cluster(),
-            stalled.iter().map(|tp| (tp, self.consumer.fetch_error(tp))),
-        )
-        .iter()
-        .for_each(|line| self.out.warn(line));
+        let cluster = self.consumer.client().cluster();
+        let errors = stalled.iter().map(|tp| (tp, self.consumer.fetch_error(tp)));
+        for line in stall_warnings(&cluster, errors) {
+            self.out.warn(line);
+        }
     }
 }
 
@@ -260,7 +115,8 @@ fn stall_warnings<'a>(
     let mut by_leader: BTreeMap<(Option<BrokerId>, String), Vec<String>> = BTreeMap::new();
     for (tp, error) in waiting {
         let leader = cluster.partition(tp).and_then(|partition| partition.leader);
-        let reason = match error.filter(|_| leader.is_some()) {
+        let reason = match error {
+            _ if leader.is_none() => String::new(),
             Some(ClientError::Broker { code, .. }) => format!(" ({})", code.name()),
             Some(error @ ClientError::NoToken { .. }) => format!(" ({error})"),
             _ => String::new(),
@@ -284,22 +140,11 @@ fn stall_warnings<'a>(
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use klog::client::{BrokerInfo, PartitionInfo};
-    use klog::types::PartitionIndex;
+    use klog::client::{BrokerInfo, PartitionInfo, TopicInfo};
+    use klog::types::{PartitionIndex, TopicName};
 
     use super::super::sample::tp;
     use super::*;
-
-    #[test]
-    fn partition_is_reported_once_after_two_checks() {
-        let mut stalls = StallDetector::new(BTreeSet::from([tp(0)]));
-        let checks: [(&[i32], &[i32]); 4] =
-            [(&[0, 1, 2], &[]), (&[0, 1, 3], &[1]), (&[1, 3], &[3]), (&[1, 3], &[])];
-        for (waiting, reported) in checks {
-            let tps = |numbers: &[i32]| numbers.iter().copied().map(tp).collect::<BTreeSet<_>>();
-            assert_eq!(stalls.update(tps(waiting)), tps(reported), "{waiting:?}");
-        }
-    }
 
     #[test]
     fn warnings_group_partitions_by_leader() {

@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use klog::client::{
     Client, ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics,
 };
-use klog::types::{Offset, TopicName, TopicPartition};
+use klog::types::{TopicName, TopicPartition};
 use regex::Regex;
 
 use super::options::Options;
 use super::plan::Plan;
-use super::{NOTICE_AFTER, POLL_TIMEOUT, Reader};
+use super::reader::Reader;
+use super::timeouts::{NOTICE_AFTER, POLL_TIMEOUT};
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
 use crate::output::Output;
@@ -43,7 +44,10 @@ impl Reader<'_> {
     /// Returns the error if a run with an end has failed to join the group for
     /// `default.api.timeout.ms`.
     pub(super) fn join_error(&self, plan: &Plan) -> Option<ClientError> {
-        let (duration, error) = self.consumer.coordinator_error().filter(|_| plan.has_end())?;
+        if !plan.has_end() {
+            return None;
+        }
+        let (duration, error) = self.consumer.coordinator_error()?;
         (duration >= self.consumer.client().config().api_timeout).then_some(error)
     }
 
@@ -92,6 +96,7 @@ impl Reader<'_> {
                 self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
             }
         }
+
         let mut resume_notice = if tps.is_empty() { None } else { self.resume_notice.take() };
         // Skip the request if possible, because an unavailable coordinator would delay the records.
         let committed = if tps.is_empty() {
@@ -127,16 +132,21 @@ impl Reader<'_> {
                 None if plan.is_remade(&cluster, &tp.topic) => Position::Earliest,
                 None => plan.position(tp),
             };
+
             // The partition may already be revoked again. It stays open until the next event
             // reports that.
-            if self.consumer.seek(tp, position).is_err() {
+            let sought = self.consumer.seek(tp, position);
+            if sought.is_err() {
                 plan.add(tp.clone());
                 continue;
             }
-            if plan.assigned(tp, position) {
+
+            let is_finished = plan.assigned(tp, position);
+            if is_finished {
                 self.consumer.pause(tp);
             }
         }
+
         self.owned.extend(tps.iter().cloned());
         // With KIP-848 an assignment can arrive in parts, and a run with an end must wait for all
         // of them.
@@ -146,6 +156,7 @@ impl Reader<'_> {
         {
             plan.mark_assigned();
         }
+
         self.out.debug(format!(
             "assigned {}",
             tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
@@ -167,13 +178,9 @@ impl Reader<'_> {
         if request.is_empty() {
             return Ok(());
         }
-        for (tp, listed) in self
-            .consumer
-            .client()
-            .admin()
-            .list_offsets(&request, Isolation::ReadUncommitted)
-            .await?
-        {
+        let admin = self.consumer.client().admin();
+        let ends = admin.list_offsets(&request, Isolation::ReadUncommitted).await?;
+        for (tp, listed) in ends {
             if let Some((end, at)) = listed?.offset.zip(committed.get(&tp))
                 && end < at.offset
             {
@@ -208,11 +215,8 @@ impl Reader<'_> {
         if by_topic.is_empty() {
             return Ok(());
         }
-        let cluster = self
-            .consumer
-            .client()
-            .metadata(Topics::Named(&by_topic.keys().cloned().collect::<Vec<_>>()))
-            .await?;
+        let topics: Vec<_> = by_topic.keys().cloned().collect();
+        let cluster = self.consumer.client().metadata(Topics::Named(&topics)).await?;
         for (topic, tp) in by_topic {
             if !cluster.topics.contains_key(&topic) {
                 self.fail(&tp, ClientError::UnknownTopic { topic }, plan)?;
@@ -221,25 +225,6 @@ impl Reader<'_> {
             }
         }
         Ok(())
-    }
-
-    /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
-    /// stdout.
-    pub(super) fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
-        for tp in &self.owned {
-            if let Some(at) = self.consumer.position(tp) {
-                self.stdout.set_start(tp, at);
-            }
-        }
-        self.stdout.positions()
-    }
-
-    pub(super) fn commit_if_due(&mut self) -> Result<(), ClientError> {
-        if !self.committer.is_due() {
-            return Ok(());
-        }
-        let positions = self.positions();
-        self.committer.commit_in_background(&self.consumer, positions)
     }
 
     /// Commits the final offsets, and retries retriable errors for a short time.
@@ -251,6 +236,7 @@ impl Reader<'_> {
             self.out
                 .warn("records not yet read from stdout are not committed and will be redelivered");
         }
+
         let positions = self.positions();
         while let Some(error) =
             self.committer.commit_and_wait(&self.consumer, positions.clone()).await?
@@ -267,6 +253,7 @@ impl Reader<'_> {
             }
             tokio::time::sleep(POLL_TIMEOUT).await;
         }
+
         if self.printer.printed > 0 && self.committer.has_uncommitted(&positions) {
             self.out.warn(
                 "the final offset commit was rejected (no longer a group member, or the topic was \
@@ -298,12 +285,11 @@ pub(super) async fn warn_deleted_topics(
     let Ok(cluster) = client.metadata(Topics::Named(&topics)).await else { return };
     for topic in &topics {
         // A topic is also missing from the metadata if the principal lost access to it.
-        if !cluster.topics.contains_key(topic)
-            && matches!(
-                client.refresh_topic(topic, false).await,
-                Err(ClientError::UnknownTopic { .. })
-            )
-        {
+        if cluster.topics.contains_key(topic) {
+            continue;
+        }
+        let refreshed = client.refresh_topic(topic, false).await;
+        if matches!(refreshed, Err(ClientError::UnknownTopic { .. })) {
             out.warn(format!(
                 "topic '{topic}' was deleted; reading will resume if it is recreated"
             ));

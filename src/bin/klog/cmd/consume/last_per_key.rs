@@ -20,8 +20,8 @@ use klog::types::{Offset, TopicPartition};
 use super::key_offsets::KeyOffsets;
 use super::options::Options;
 use super::plan::Plan;
+use super::reader::{Interrupted, Outcome, Reader};
 use super::stdout::FlushUntil;
-use super::{Interrupted, Outcome, Reader};
 use crate::error::Failure;
 use crate::output::report::count_of;
 
@@ -98,7 +98,7 @@ impl Partition {
         self.position = self.selected.first().copied().unwrap_or_default();
     }
 
-    /// Returns whether the second pass prints the record.
+    /// Advances the second pass to the record, and returns whether to print it.
     fn takes(&mut self, record: &ConsumerRecord<'_>) -> bool {
         self.pass_before(record.offset);
         if self.selected.get(self.passed) == Some(&record.offset) {
@@ -148,12 +148,16 @@ impl Reader<'_> {
             vanished: Vec::new(),
             replaced: 0,
         };
+
         let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
         let _ = self.run_pass(Pass::Select, &mut partitions, plan, options).await?;
         self.warn_shared_keys(&partitions);
-        partitions.iter_mut().for_each(Partition::start_printing);
-        let is_complete =
-            self.run_pass(Pass::Print, &mut partitions, plan, options).await?.is_continue();
+
+        for partition in &mut partitions {
+            partition.start_printing();
+        }
+        let printed = self.run_pass(Pass::Print, &mut partitions, plan, options).await?;
+        let is_complete = printed.is_continue();
         self.flush_stdout(FlushUntil::Written)?;
         for partition in
             partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction)
@@ -167,6 +171,7 @@ impl Reader<'_> {
                 ));
             }
         }
+
         let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
         if null_keys > 0 {
             self.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
@@ -220,6 +225,7 @@ impl Reader<'_> {
             {
                 return Err(ClientError::Remade { tp: tp.clone() }.into());
             }
+
             let mut reader = RangeReader::start(&mut self.consumer, ranges.clone()).await?;
             let mut last_fetch = Instant::now();
             while !reader.is_done() {
@@ -246,6 +252,7 @@ impl Reader<'_> {
                     }
                     None => continue,
                 };
+
                 let Ok(index) =
                     partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp()))
                 else {
@@ -253,13 +260,18 @@ impl Reader<'_> {
                 };
                 let partition = &mut partitions[index];
                 offsets::warn_discontinuity(&self.out, &fetched, Some(partition.end));
-                if pass == Pass::Select {
-                    partition.select(&fetched, options)?;
-                } else if self.print_selected(partition, &fetched, options.count)?.is_break() {
-                    return Ok(ControlFlow::Break(()));
+                match pass {
+                    Pass::Select => partition.select(&fetched, options)?,
+                    Pass::Print => {
+                        let flow = self.print_selected(partition, &fetched, options.count)?;
+                        if flow.is_break() {
+                            return Ok(flow);
+                        }
+                    }
                 }
                 last_fetch = Instant::now();
             }
+
             // A range can also end without a fetch, after retention has moved the position.
             for partition in partitions.iter_mut() {
                 partition.position = partition
@@ -282,10 +294,15 @@ impl Reader<'_> {
             || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
         if is_wanted {
             let flow = fetched.for_each(|record| {
-                if record.offset >= limit
-                    || !partition.takes(record)
-                    || !self.printer.print(self.stdout.buffer(), fetched, record)
-                {
+                if record.offset >= limit {
+                    return ControlFlow::Continue(());
+                }
+                let is_selected = partition.takes(record);
+                if !is_selected {
+                    return ControlFlow::Continue(());
+                }
+                let is_printed = self.printer.print(self.stdout.buffer(), fetched, record);
+                if !is_printed {
                     return ControlFlow::Continue(());
                 }
                 let stop = self.finish_record(fetched.tp(), index, record.offset.next(), count);
@@ -295,6 +312,7 @@ impl Reader<'_> {
                 return Ok(ControlFlow::Break(()));
             }
         }
+
         partition.pass_before(limit);
         let is_waiting = partition.replaced < partition.vanished.len();
         partition.advance(fetched, is_waiting);

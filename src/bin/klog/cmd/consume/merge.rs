@@ -114,7 +114,9 @@ impl Merge {
             expired_count: 0,
         };
         round.queues.extend(&mut self.queues);
-        (0..round.queues.len()).for_each(|index| round.push_head(index));
+        for index in 0..round.queues.len() {
+            round.push_head(index);
+        }
         round
     }
 
@@ -157,7 +159,8 @@ impl Merge {
 
     /// Drops the queue of `tp`. Returns whether it held a record.
     pub fn forget(&mut self, tp: &TopicPartition) -> bool {
-        self.queues.remove(tp).is_some_and(|queue| queue.bytes_len > 0)
+        let removed = self.queues.remove(tp);
+        removed.is_some_and(|queue| queue.bytes_len > 0)
     }
 }
 
@@ -196,8 +199,10 @@ impl Round<'_> {
         let Some((tp, queue)) = self.queues.get_mut(index) else { return };
         let Some((arrived, item)) = queue.items.front() else {
             self.has_empty_open = self.has_empty_open || self.policy.open.contains(tp);
-            self.has_empty_behind |= self.policy.behind.contains(tp)
-                && self.now < *queue.empty_since.get_or_insert(self.now) + BEHIND_WAIT_MAX;
+            if self.policy.behind.contains(tp) {
+                let empty_since = *queue.empty_since.get_or_insert(self.now);
+                self.has_empty_behind |= self.now < empty_since + BEHIND_WAIT_MAX;
+            }
             return;
         };
         let (arrived, time) = match item {
@@ -222,7 +227,8 @@ impl<'a> Iterator for Round<'a> {
         }
         let Reverse((_, index)) = self.heads.pop()?;
         let (tp, queue) = self.queues.get_mut(index)?;
-        let (tp, (arrived, item)) = (*tp, queue.items.pop_front()?);
+        let tp = *tp;
+        let (arrived, item) = queue.items.pop_front()?;
         if let Item::Record(record) = &item {
             queue.bytes_len -= record.bytes_len();
         }

@@ -15,9 +15,9 @@ use klog::toolkit::format::time::now_ms;
 use klog::toolkit::time_range::TimeFilter;
 use klog::types::TopicName;
 
-use super::command::{ConsumeArgs, Order, OutputType, ValueType};
+use super::args::{ConsumeArgs, Order, OutputType, ValueType};
 use super::decoding::DecodingOptions;
-use super::follow::Subscription;
+use super::subscription::Subscription;
 use crate::args::{patterns, unique};
 use crate::context::Context;
 use crate::error::Failure;
@@ -87,6 +87,7 @@ impl Options {
                 .hint("usage: klog consume TOPIC")
                 .into());
         }
+
         let range = range(args)?;
         check_conflicts(args)?;
         let subscription = if args.regex {
@@ -100,6 +101,7 @@ impl Options {
                     .map_err(ClientError::from)?,
             )
         };
+
         let embeds_value = args.value.map_or(args.jq.is_some(), |value| value == ValueType::Json);
         Ok(Options {
             topics,
@@ -182,25 +184,20 @@ fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
         ("--control", args.control),
     ]);
     let starts = first_given(&[("-o", !args.offset.is_empty()), ("--tail", args.tail.is_some())]);
+    let last_per_key = args.last_per_key.then_some("--last-per-key");
+    let backlog = args.backlog.is_some().then_some("--backlog");
     let conflicts = [
-        ("--backlog", args.backlog.as_ref().and(joins), "it reads without joining a group"),
-        ("--backlog", args.backlog.as_ref().and(starts), "both set the start offset"),
-        (
-            "--last-per-key",
-            joins.filter(|_| args.last_per_key),
-            "it must read all records of a partition, and commits nothing",
-        ),
-        (
-            "--last-per-key",
-            reorders.filter(|_| args.last_per_key),
-            "it prints one record per key, in offset order",
-        ),
+        (backlog, joins, "it reads without joining a group"),
+        (backlog, starts, "both set the start offset"),
+        (last_per_key, joins, "it must read all records of a partition, and commits nothing"),
+        (last_per_key, reorders, "it prints one record per key, in offset order"),
     ];
     if let Some((flag, other, reason)) =
-        conflicts.into_iter().find_map(|(flag, other, reason)| Some((flag, other?, reason)))
+        conflicts.into_iter().find_map(|(flag, other, reason)| Some((flag?, other?, reason)))
     {
         return Err(Failure::usage(format!("cannot use {flag} with {other}: {reason}")));
     }
+
     let group_flag = first_given(&[
         ("--instance-id", args.instance_id.is_some()),
         ("--protocol", args.protocol.is_some()),
@@ -224,12 +221,12 @@ fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
 
 fn rendering() -> Rendering {
     let variable = |name| std::env::var_os(name).unwrap_or_default();
-    match std::io::stdout().is_terminal() {
-        false => Rendering::Raw,
-        true if variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" => {
-            Rendering::Coloured
-        }
-        true => Rendering::Escaped,
+    if !std::io::stdout().is_terminal() {
+        Rendering::Raw
+    } else if variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" {
+        Rendering::Coloured
+    } else {
+        Rendering::Escaped
     }
 }
 
@@ -252,6 +249,7 @@ fn layout(args: &ConsumeArgs, json: bool) -> Result<Layout, Failure> {
             "cannot use {flag} with {other}: both set the output format"
         )));
     }
+
     if let Some((flag, other)) =
         key.or(args.delimiter.is_some().then_some("-D")).zip(json.or(csv).or(format))
     {
@@ -265,6 +263,7 @@ fn layout(args: &ConsumeArgs, json: bool) -> Result<Layout, Failure> {
     if json.is_some() {
         return Ok(Layout::Json);
     }
+
     if csv.is_some() {
         return Ok(Layout::Csv);
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use klog::client::{ConsumerRecord, Fetched};
+use klog::toolkit::backward_search::Match;
 use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use klog::types::{Offset, TopicPartition};
 
@@ -54,6 +55,7 @@ impl OwnedRecord {
             );
             packed.extend_from_slice(field.unwrap_or_default());
         }
+
         OwnedRecord {
             offset: record.offset,
             timestamp: record.timestamp.map_or(-1, |time| time.0),
@@ -99,6 +101,16 @@ impl OwnedRecord {
     /// Returns the memory that the record takes if it shares nothing.
     pub fn bytes_len(&self) -> usize {
         size_of::<OwnedRecord>() + size_of::<Origin>() + self.fields.len()
+    }
+}
+
+impl Match for OwnedRecord {
+    fn offset(&self) -> i64 {
+        self.offset.get()
+    }
+
+    fn timestamp(&self) -> i64 {
+        self.timestamp
     }
 }
 

@@ -6,9 +6,8 @@ use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch, StoredBat
 use klog::toolkit::format::record::{HeaderView, RecordView};
 use klog::types::Offset;
 
-use super::Reader;
-use super::emit::StopReason;
 use super::printer::Printer;
+use super::reader::{Reader, StopReason};
 use crate::error::Failure;
 use crate::process::parallel::{in_order, threads_count};
 
@@ -85,12 +84,13 @@ impl Reader<'_> {
                 fail(error)
             }
         };
+
         let batches = || printing.fetched.stored_batches();
-        if threads_count > 1
+        let decompresses_in_parallel = threads_count > 1
             && batches()
                 .next()
-                .is_some_and(|batch| batch.is_ok_and(|batch| batch.is_worth_a_thread()))
-        {
+                .is_some_and(|batch| batch.is_ok_and(|batch| batch.is_worth_a_thread()));
+        if decompresses_in_parallel {
             let decompress =
                 |(): &mut (), batch: Result<_, _>| batch.and_then(StoredBatch::decompress);
             in_order(
@@ -101,7 +101,9 @@ impl Reader<'_> {
                 &mut take,
             )?;
         } else {
-            printing.fetched.batches().try_for_each(take)?;
+            for batch in printing.fetched.batches() {
+                take(batch)?;
+            }
         }
         self.print_group(printing, &group)
     }
@@ -111,7 +113,8 @@ impl Reader<'_> {
         if printing.end.is_some_and(|end| record.offset >= end) {
             return ControlFlow::Break(Ok(StopReason::RangeEnd));
         }
-        if !self.printer.print(self.stdout.buffer(), printing.fetched, record) {
+        let is_printed = self.printer.print(self.stdout.buffer(), printing.fetched, record);
+        if !is_printed {
             return ControlFlow::Continue(());
         }
         self.after_record(printing, record)
@@ -133,10 +136,10 @@ impl Reader<'_> {
         let mut collect = || {
             for batch in batches {
                 for record in batch.records() {
-                    let record = record.map_or_else(
-                        |error| ControlFlow::Break(Err(error.into())),
-                        ControlFlow::Continue,
-                    )?;
+                    let record = match record {
+                        Ok(record) => record,
+                        Err(error) => return fail(error),
+                    };
                     if printing.end.is_some_and(|end| record.offset >= end) {
                         return ControlFlow::Break(Ok(StopReason::RangeEnd));
                     }
@@ -150,6 +153,7 @@ impl Reader<'_> {
             }
             ControlFlow::Continue(())
         };
+
         let flow = collect();
         // The records before an error or the end of the range.
         self.print_records(printing, &records)?;
@@ -186,12 +190,13 @@ impl Reader<'_> {
             start = end;
             self.after_record(printing, record)?;
         }
-        match error {
-            Some(failure) => ControlFlow::Break(Err(failure.into())),
-            None => records[ends.len()..]
-                .iter()
-                .try_for_each(|record| self.print_record(printing, record)),
+        if let Some(failure) = error {
+            return ControlFlow::Break(Err(failure.into()));
         }
+        for record in &records[ends.len()..] {
+            self.print_record(printing, record)?;
+        }
+        ControlFlow::Continue(())
     }
 }
 

@@ -16,7 +16,7 @@ use klog::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition, W
 
 use super::backlog::Backlog;
 use super::options::Options;
-use super::{partitions, start_offset};
+use super::selection::{partitions, start_offset};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -68,51 +68,52 @@ impl Plan {
         let in_group = options.group.is_some();
         let config = &session.client.config().consumer;
         let from = start_offset(options.range, config.offset_reset, in_group);
-        let isolation: Isolation = config.isolation;
-        let mut unresolved = BTreeMap::new();
-        let mut log_ends = Watermarks::default();
+        let to = options.range.to;
         // Records behind an open transaction would be missing from a fixed range, and would leave
         // stale values in a table.
         let warns_if_cut_short = options.last_per_key || options.range.to.is_some_and(is_fixed);
-        let ends = match (options.range.to, from) {
-            (
-                None,
-                OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_) | OffsetExpr::Stored,
-            ) => None,
-            (Some(_), _)
-            | (None, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_)) => {
-                let mut ends;
-                if isolation == Isolation::ReadCommitted && (is_fixed(from) || warns_if_cut_short) {
-                    // Fetch the high watermarks first, so that they exceed the last stable offsets
-                    // only by open transactions. The second request skips leaders that did not
-                    // respond.
-                    log_ends = session.watermarks(&tps)?;
-                    ends = session.watermarks_at(
-                        &log_ends.partitions().cloned().collect::<Vec<_>>(),
-                        isolation,
-                    )?;
-                    ends.failed.append(&mut log_ends.failed);
-                } else {
-                    ends = session.watermarks_at(&tps, isolation)?;
-                }
-                match options.range.to {
-                    // In follow mode, these partitions are resolved later.
-                    None if !in_group => {
-                        unresolved.extend(ends.failed.drain(..).map(|(tp, _)| (tp, from)))
-                    }
-                    // An absolute offset needs no watermarks, and the group may have a committed
-                    // offset anyway.
-                    None if matches!(from, OffsetExpr::At(_)) => ends.failed.clear(),
-                    None | Some(_) => {}
-                }
-                // A group cannot omit a partition, because any member may be assigned it.
-                let is_fatal = in_group || ends.partitions().next().is_none();
-                if is_fatal && let Some((_, error)) = ends.failed.pop() {
-                    return Err(error.into());
-                }
-                Some(ends)
+
+        let needs_watermarks = to.is_some()
+            || matches!(
+                from,
+                OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_)
+            );
+        let mut unresolved = BTreeMap::new();
+        let mut log_ends = Watermarks::default();
+        let mut ends = None;
+        if needs_watermarks {
+            let mut fetched;
+            if config.isolation == Isolation::ReadCommitted
+                && (is_fixed(from) || warns_if_cut_short)
+            {
+                // Fetch the high watermarks first, so that they exceed the last stable offsets only
+                // by open transactions. The second request skips leaders that did not respond.
+                log_ends = session.watermarks(&tps)?;
+                let responding: Vec<_> = log_ends.partitions().cloned().collect();
+                fetched = session.watermarks_at(&responding, config.isolation)?;
+                fetched.failed.append(&mut log_ends.failed);
+            } else {
+                fetched = session.watermarks_at(&tps, config.isolation)?;
             }
-        };
+
+            match to {
+                // In follow mode, these partitions are resolved later.
+                None if !in_group => {
+                    unresolved.extend(fetched.failed.drain(..).map(|(tp, _)| (tp, from)))
+                }
+                // An absolute offset needs no watermarks, and the group may have a committed offset
+                // anyway.
+                None if matches!(from, OffsetExpr::At(_)) => fetched.failed.clear(),
+                None | Some(_) => {}
+            }
+            // A group cannot omit a partition, because any member may be assigned it.
+            let is_fatal = in_group || fetched.partitions().next().is_none();
+            if is_fatal && let Some((_, error)) = fetched.failed.pop() {
+                return Err(error.into());
+            }
+            ends = Some(fetched);
+        }
+
         // With an end and no partitions, there is nothing to consume, so do not wait for an
         // assignment.
         let has_assignment = !in_group || (tps.is_empty() && options.range.to.is_some());
@@ -123,31 +124,8 @@ impl Plan {
             unresolved,
             ..Plan::default()
         };
-        for tp in &tps {
-            let last =
-                log_ends.of(tp).filter(|_| is_fixed(from)).map_or(Offset::ZERO, |(_, last)| last);
-            let position = match (
-                from,
-                ends.as_ref()
-                    .and_then(|ends| ends.of(tp))
-                    .map(|(start, end)| (start, end.max(last))),
-            ) {
-                _ if plan.unresolved.contains_key(tp) => None,
-                (
-                    OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_),
-                    Some((start, end)),
-                ) => clamp_to_log(from, start, end).map(Position::At),
-                // An empty partition finishes before the consumer resolves its position, but a
-                // group needs a start offset to commit.
-                (
-                    OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_),
-                    Some((_, Offset::ZERO)),
-                ) => Some(Position::At(Offset::ZERO)),
-                _ => to_position(from),
-            };
-            let position = position.unwrap_or(Position::Earliest);
-            plan.from.insert(tp.clone(), position);
-        }
+        plan.set_starts(&tps, from, ends.as_ref(), &log_ends);
+
         if let Some(mut ends) = ends {
             for (tp, error) in std::mem::take(&mut ends.failed) {
                 plan.from.remove(&tp);
@@ -156,28 +134,59 @@ impl Plan {
             if let Some(to) = options.range.to {
                 plan.resolve_ends(session, options, from..to, &ends, backlog, out)?;
                 if warns_if_cut_short && !plan.awaits_ends && ends.holds_back(&log_ends) {
-                    // If the time resolves to a marker, the records behind the open transaction may
-                    // still be in the range.
-                    let wanted = session
-                        .resolve_offsets(to, &log_ends)?
-                        .into_iter()
-                        .zip(log_ends.end_offsets())
-                        .map(|((tp, at), (_, last))| {
-                            let is_cut_short = matches!(to, OffsetExpr::Time(_))
-                                && ends
-                                    .of(&tp)
-                                    .is_some_and(|(_, end)| at < end && plan.end(&tp) == Some(end));
-                            (tp, if is_cut_short { last } else { at })
-                        });
-                    ends.warn_open_transactions(wanted, "read", &out);
+                    plan.warn_cut_short(session, to, &ends, &log_ends, out)?;
                 }
             }
         }
+
         plan.metadata = session.client.cluster();
         if plan.has_assignment {
             plan.open.extend(tps.into_iter().filter(|tp| plan.from.contains_key(tp)));
         }
         Ok(plan)
+    }
+
+    /// Sets the start of each partition. A fixed start may lie past `ends`, up to `log_ends`.
+    fn set_starts(
+        &mut self,
+        tps: &[TopicPartition],
+        from: OffsetExpr,
+        ends: Option<&Watermarks>,
+        log_ends: &Watermarks,
+    ) {
+        for tp in tps {
+            let last = match log_ends.of(tp) {
+                Some((_, last)) if is_fixed(from) => last,
+                Some(_) | None => Offset::ZERO,
+            };
+            let log = ends.and_then(|ends| ends.of(tp)).map(|(start, end)| (start, end.max(last)));
+            let position =
+                if self.unresolved.contains_key(tp) { None } else { start_position(from, log) };
+            self.from.insert(tp.clone(), position.unwrap_or(Position::Earliest));
+        }
+    }
+
+    /// Warns about ranges that an open transaction cuts short. `ends` has the last stable offsets,
+    /// and `log_ends` the high watermarks.
+    fn warn_cut_short(
+        &self,
+        session: &Session,
+        to: OffsetExpr,
+        ends: &Watermarks,
+        log_ends: &Watermarks,
+        out: Output,
+    ) -> anyhow::Result<()> {
+        let resolved = session.resolve_offsets(to, log_ends)?;
+        let wanted =
+            resolved.into_iter().zip(log_ends.end_offsets()).map(|((tp, at), (_, last))| {
+                // If the time resolves to a marker, the records behind the open transaction may
+                // still be in the range.
+                let is_cut_short = matches!(to, OffsetExpr::Time(_))
+                    && ends.of(&tp).is_some_and(|(_, end)| at < end && self.end(&tp) == Some(end));
+                (tp, if is_cut_short { last } else { at })
+            });
+        ends.warn_open_transactions(wanted, "read", &out);
+        Ok(())
     }
 
     /// Returns a plan that starts at `ends` and has no end.
@@ -217,6 +226,7 @@ impl Plan {
                 ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect_map();
             self.awaits_ends = true;
         }
+
         if self.has_assignment {
             // Partitions with an empty range are not fetched.
             let starts: BTreeMap<TopicPartition, Offset> = match backlog {
@@ -289,7 +299,8 @@ impl Plan {
 
     /// Returns the end offsets of the open partitions, unless they may lie past the log end.
     pub fn existing_ends(&self) -> impl Iterator<Item = (&TopicPartition, Offset)> {
-        self.open.iter().filter(|_| !self.awaits_ends).filter_map(|tp| Some((tp, self.end(tp)?)))
+        let open = if self.awaits_ends { None } else { Some(&self.open) };
+        open.into_iter().flatten().filter_map(|tp| Some((tp, self.end(tp)?)))
     }
 
     /// Lowers the end offsets of logs that were truncated.
@@ -319,7 +330,9 @@ impl Plan {
 
     /// Marks a finished partition as open again, because its buffered records were dropped.
     pub fn reopen(&mut self, tp: &TopicPartition) {
-        self.open.extend(self.finished.take(tp));
+        if let Some(tp) = self.finished.take(tp) {
+            self.open.insert(tp);
+        }
     }
 
     /// Handles a revocation. A member that is evicted during a rebalance sees the same partition
@@ -327,7 +340,9 @@ impl Plan {
     pub fn revoked(&mut self, tp: &TopicPartition) {
         let was_open = self.has_end() && (self.open.contains(tp) || self.unfinished.contains(tp));
         self.remove(tp);
-        self.unfinished.extend(was_open.then(|| tp.clone()));
+        if was_open {
+            self.unfinished.insert(tp.clone());
+        }
     }
 
     /// Returns one partition of each topic that had a partition revoked before its end.
@@ -403,8 +418,8 @@ impl Plan {
         }
         self.out_of_range.remove(tp);
         let is_done = self.end(tp).is_some_and(|end| next >= end);
-        if is_done && self.open.remove(tp) {
-            self.finished.insert(tp.clone());
+        if is_done && let Some(tp) = self.open.take(tp) {
+            self.finished.insert(tp);
         }
         is_done
     }
@@ -433,6 +448,22 @@ fn is_fixed(expr: OffsetExpr) -> bool {
 /// Resolves `expr` within the log. An offset outside it would trigger `auto.offset.reset`.
 fn clamp_to_log(expr: OffsetExpr, start: Offset, end: Offset) -> Option<Offset> {
     offsets::resolve_within(expr, start, end).map(|offset| offset.clamp(start, end))
+}
+
+/// Returns the position for `from`. `log` has the start and end offsets, if they were fetched.
+fn start_position(from: OffsetExpr, log: Option<(Offset, Offset)>) -> Option<Position> {
+    match (from, log) {
+        (
+            OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_),
+            Some((start, end)),
+        ) => clamp_to_log(from, start, end).map(Position::At),
+        // An empty partition finishes before the consumer resolves its position, but a group needs
+        // a start offset to commit.
+        (OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_), Some((_, Offset::ZERO))) => {
+            Some(Position::At(Offset::ZERO))
+        }
+        _ => to_position(from),
+    }
 }
 
 fn to_position(expr: OffsetExpr) -> Option<Position> {

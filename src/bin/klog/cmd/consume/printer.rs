@@ -143,12 +143,15 @@ impl<'a> Printer<'a> {
     /// Like [`Printer::print`], for a record that is known to be in range.
     pub fn print_view(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> bool {
         let written = self.with_decoded(view, |printer, view, embed, decoded| {
-            printer.passes_grep(view).then(|| printer.write(buffer, view, embed, decoded))
+            if !printer.passes_grep(view) {
+                return Ok(false);
+            }
+            printer.write(buffer, view, embed, decoded)
         });
         match written {
-            Ok(None | Some(Ok(false))) => return false,
-            Ok(Some(Ok(true))) => self.printed += 1,
-            Ok(Some(Err(failure))) | Err(failure) => self.error = Some(failure),
+            Ok(Ok(false)) => return false,
+            Ok(Ok(true)) => self.printed += 1,
+            Ok(Err(failure)) | Err(failure) => self.error = Some(failure),
         }
         true
     }
@@ -168,10 +171,13 @@ impl<'a> Printer<'a> {
         let start = buffer.len();
         let rendering = self.options.rendering;
         if let Some(jq) = &self.options.jq {
-            return self
-                .write_results(buffer, view, jq, embed)
-                .inspect_err(|_| buffer.truncate(start));
+            let written = self.write_results(buffer, view, jq, embed);
+            if written.is_err() {
+                buffer.truncate(start);
+            }
+            return written;
         }
+
         match (&self.options.layout, decoded) {
             (Layout::Plain { end, null, .. }, Some(decoded)) => write_plain(
                 buffer,
@@ -186,7 +192,8 @@ impl<'a> Printer<'a> {
                 write_plain(buffer, rendering, view.key, view.value, key.as_deref(), end, null)
             }
             (Layout::Format(format), _) => {
-                format.check_sizes(view).map(|()| format.write(buffer, view))?
+                format.check_sizes(view)?;
+                format.write(buffer, view);
             }
             (Layout::Json, _) => {
                 jsonl::write(buffer, view, embed);
@@ -258,8 +265,9 @@ impl<'a> Printer<'a> {
             }
             None => {
                 let embed = self.options.embed;
-                let Some(mut decoder) = self.decoder.take_if(|_| !internal && !view.batch.control)
-                else {
+                let decoder =
+                    if internal || view.batch.control { None } else { self.decoder.take() };
+                let Some(mut decoder) = decoder else {
                     return Ok(f(self, &view, embed, None));
                 };
                 let result = decoder.decode(&view, embed, |view, embed| f(self, view, embed, None));

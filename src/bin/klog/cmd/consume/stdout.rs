@@ -179,11 +179,12 @@ impl TrackedStdout {
     /// Returns the index that identifies `tp` in [`TrackedStdout::end_record`] and
     /// [`TrackedStdout::skip_to`].
     pub fn index(&mut self, tp: &TopicPartition) -> usize {
-        let next = self.partitions.len();
-        self.partitions
-            .get(tp)
-            .copied()
-            .unwrap_or_else(|| *self.partitions.entry(tp.clone()).or_insert(next))
+        if let Some(index) = self.partitions.get(tp) {
+            return *index;
+        }
+        let index = self.partitions.len();
+        self.partitions.insert(tp.clone(), index);
+        index
     }
 
     /// Sets the offset where consumption of `tp` started, unless `tp` already has a position. That
@@ -250,7 +251,11 @@ impl TrackedStdout {
         let waits_for_read = self.tracks_offsets
             && self.is_measurable
             && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
-        if self.write_until(deadline)? && (!waits_for_read || self.wait_until_read(deadline)?) {
+        let mut is_complete = self.write_until(deadline)?;
+        if is_complete && waits_for_read {
+            is_complete = self.wait_until_read(deadline)?;
+        }
+        if is_complete {
             return Ok(FlushProgress::Complete);
         }
         Ok(if before == (self.written, self.unread()) {
@@ -296,27 +301,30 @@ impl TrackedStdout {
     /// Returns whether a live reader may still read records that [`TrackedStdout::positions`] does
     /// not include.
     pub fn has_unread(&mut self) -> bool {
-        !self.update_read() && !self.is_reader_closed()
+        let is_all_read = self.update_read();
+        !is_all_read && !self.is_reader_closed()
     }
 
     /// Returns whether the whole buffer was written before the deadline.
     fn write_until(&mut self, deadline: Instant) -> io::Result<bool> {
         while self.buffered_len() > 0 {
             let rest = &self.buffer[self.buffer_written..];
-            let written = match self.has_nowait {
-                true => sys::write_without_blocking(&self.file, rest),
-                false => rustix::io::write(&self.file, rest),
+            let written = if self.has_nowait {
+                sys::write_without_blocking(&self.file, rest)
+            } else {
+                rustix::io::write(&self.file, rest)
             };
             match written {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => {
-                    (self.buffer_written, self.written) =
-                        (self.buffer_written + count, self.written + count as u64)
+                    self.buffer_written += count;
+                    self.written += count as u64;
                 }
                 Err(Errno::OPNOTSUPP | Errno::NOSYS) if self.has_nowait => self.has_nowait = false,
                 Err(Errno::AGAIN | Errno::INTR) => (),
                 Err(error) => return Err(stdout_error(error.into())),
             }
+
             if self.buffered_len() > 0 {
                 let Some(remaining) = deadline.checked_duration_since(Instant::now()) else {
                     return Ok(false);
@@ -328,6 +336,7 @@ impl TrackedStdout {
                 );
             }
         }
+
         self.buffer.clear();
         self.buffer_written = 0;
         Ok(true)
@@ -360,7 +369,9 @@ impl TrackedStdout {
             .iter_mut()
             .filter(|boundary| boundary.tp == index)
             .map(|boundary| &mut boundary.next);
-        boundaries.chain(self.read_offsets.get_mut(&index)).for_each(|next| *next = end.min(*next));
+        for next in boundaries.chain(self.read_offsets.get_mut(&index)) {
+            *next = end.min(*next);
+        }
     }
 
     /// Forgets a partition that is no longer assigned.
@@ -399,16 +410,23 @@ impl TrackedStdout {
         let mut wait = SPIN_TIME;
         loop {
             let is_closed = self.is_reader_closed();
-            match self.update_read() {
-                true => return Ok(true),
-                false if is_closed => return Err(io::ErrorKind::BrokenPipe.into()),
-                false if Instant::now() >= deadline => return Ok(false),
-                // There is no event for a pipe becoming empty, so poll.
-                false if started.elapsed() < SPIN_TIME => std::thread::yield_now(),
-                false => {
-                    std::thread::sleep(wait);
-                    wait = (wait * 2).min(Duration::from_millis(5));
-                }
+            let is_all_read = self.update_read();
+            if is_all_read {
+                return Ok(true);
+            }
+            if is_closed {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
+            if Instant::now() >= deadline {
+                return Ok(false);
+            }
+
+            // There is no event for a pipe becoming empty, so poll.
+            if started.elapsed() < SPIN_TIME {
+                std::thread::yield_now();
+            } else {
+                std::thread::sleep(wait);
+                wait = (wait * 2).min(Duration::from_millis(5));
             }
         }
     }

@@ -1,26 +1,18 @@
 //! `klog topic copy`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use klog::client::{
-    ClientError, CommittedOffset, ErrorCode, Isolation, Partitioner, Position, TopicInfo, Topics,
-};
+use klog::client::{ClientError, ErrorCode, Partitioner, TopicInfo};
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::ToolErrorKind;
-use klog::toolkit::copy::checkpoint::{CheckpointOwner, CopyCheckpoint};
-use klog::toolkit::copy::offset_map::OffsetMap;
+use klog::toolkit::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::toolkit::copy::{
-    CLIENT_PROPERTIES, Copier, CopyOutcome, Route, check_checkpoint_group, check_schema_conflicts,
-    require_acks, source_truncated, target_deleted, target_truncated,
+    CLIENT_PROPERTIES, Copier, CopyOutcome, check_schema_conflicts, require_acks, target_deleted,
 };
-use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
-use klog::toolkit::offsets::{self, Watermarks};
-use klog::toolkit::time_range;
 use klog::toolkit::topic_config::{
     lower_limits, new_topic_like, policy_of, try_describe, value_in,
 };
-use klog::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use klog::toolkit::{ToolError, ToolErrorKind, offsets};
+use klog::types::TopicName;
 use serde_json::json;
 
 use super::filter::{Filter, FilterArgs};
@@ -29,7 +21,6 @@ use crate::args::{self, KeyValue};
 use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
-use crate::error::hints::shell_quote;
 use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
@@ -51,9 +42,6 @@ pub const COPY_ACLS: &[(Resource, &str)] = &[
 ];
 pub const COPY_ACL_NOTE: &str = " (on the source); the target needs 'create write', and for a \
      mirror also 'read alter alter-configs'";
-
-/// The committed source offsets of earlier runs.
-type Checkpoints = BTreeMap<TopicPartition, CommittedOffset>;
 
 #[derive(clap::Args)]
 struct CopyArgs {
@@ -85,6 +73,13 @@ struct CopyArgs {
     txn: Option<String>,
     #[command(flatten)]
     filter: FilterArgs,
+}
+
+impl CopyArgs {
+    /// Returns the values of `-c`.
+    fn overrides(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
+        self.config.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -126,9 +121,6 @@ pub fn command() -> Subcommand {
 fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let txn = args.txn.as_deref();
-    let partitions = args.partitions;
-    let replicas = args.replicas;
-    let overrides = || args.config.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let from = name(&args.from)?;
     let to = name(&args.to)?;
@@ -145,239 +137,184 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 
     let session = connect(client_config(ctx)?)?;
-    let source = session.block_on(session.client.refresh_topic(&from, false))?;
-    let tps = session.partitions(from.as_str(), None)?;
-    let as_of = session.client.cluster();
-    // Fetch these before creating the target, so that an unresponsive source leaves nothing behind.
-    let written = if args.no_records {
-        Watermarks::default()
-    } else {
-        session.watermarks(&tps)?.require_all()?
+    let endpoint = session.endpoint();
+    let params = CopyParams {
+        from: &from,
+        to: &to,
+        txn,
+        range: filter.range,
+        filter_hash: filter.hash,
+        copies_records: !args.no_records,
     };
-    let names = [to.clone()];
-    let existing =
-        session.block_on(session.client.metadata(Topics::Named(&names)))?.topics.get(&to).cloned();
+    let plan = CopyPlan::new(endpoint, params, &out).map_err(explain)?;
 
-    let is_own = |checkpoint: &str| {
-        checkpoint == to.as_str() || CheckpointOwner::of(checkpoint) == Some(CheckpointOwner::Copy)
-    };
-    txn.map_or(Ok(()), |id| {
-        check_checkpoint_group(session.endpoint(), ("--txn", id), |topic| *topic == from, is_own)
-    })?;
-    // Checkpoints of earlier runs matter only if the target still exists.
-    let earlier = txn.filter(|_| existing.is_some());
-    let checkpoints = fetch_checkpoints(&session, earlier)?;
-    let matching = matching_checkpoints(&checkpoints, &session, &to);
-    check_filter(&matching, &from, filter.hash)?;
-    let resumes = matching.keys().any(|tp| tp.topic == from);
-    if let (Some(id), Some(other), false) =
-        (earlier, other_target(&checkpoints, &from, &to), resumes)
-    {
-        let message = format!(
-            "cannot resume copying into existing topic '{to}': transactional id '{id}' tracks the \
-             copy of {from} to {other}"
-        );
-        let hint =
-            format!("each target needs its own transactional id; with a new id, {APPEND_HINT}");
-        return Err(Failure::failed("topic_exists", message).hint(hint).into());
+    let mut early = None;
+    if txn.is_some() && plan.existing_target.is_none() && !args.no_records {
+        // Defer signals from creating the target until the first checkpoint. Without a checkpoint,
+        // no later run could resume.
+        let shutdown = Shutdown::install(out);
+        // Initialize the transactional id first, so that no target is created if it is rejected.
+        let copier = Copier::new(endpoint, endpoint, txn, &out)?;
+        plan.warn_other_target();
+        early = Some((shutdown, copier));
     }
-    // Defer signals from creating the target until the first checkpoint. Without a checkpoint, no
-    // later run could resume.
-    let early_shutdown =
-        txn.filter(|_| existing.is_none() && !args.no_records).map(|_| Shutdown::install(out));
-    // Initialize the transactional id first, so that no target is created if it is rejected.
-    let early_copier = early_shutdown
-        .as_ref()
-        .map(|_| Copier::new(session.endpoint(), session.endpoint(), txn, &out))
-        .transpose()?;
-    let target_partitions = match existing {
-        Some(_) if !args.append && !resumes => {
-            let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
-            let hint = match txn {
-                Some(_) => format!("{NO_CHECKPOINT_HINT}; {APPEND_HINT}"),
-                None => format!(
-                    "{APPEND_HINT}; to start over, choose another target or delete this one"
-                ),
-            };
-            return Err(failure.hint(hint).into());
-        }
+
+    let target_partitions = match &plan.existing_target {
         Some(existing) => {
-            let has_topic_flags =
-                partitions.is_some() || replicas.is_some() || !args.config.is_empty();
-            // A resumed run repeats the flags of the run that created the topic.
-            if has_topic_flags && !resumes {
-                let failure = Failure::usage(format!(
-                    "topic '{to}' already exists: -p, -r and -c apply only to a new topic"
-                ));
-                return Err(failure.hint(format!("omit them; {APPEND_HINT}")).into());
-            }
-            if !args.no_records {
-                let hint =
-                    "add the schemas with 'klog schema register' instead, which assigns unused ids";
-                check_schema_conflicts(
-                    session.endpoint(),
-                    &source,
-                    session.endpoint(),
-                    &existing,
-                    hint,
-                )?;
-            }
-            if txn.is_some() && !resumes {
-                out.info(format!(
-                    "copying all of {from}: found no earlier run with this transactional id"
-                ));
-            }
+            check_existing_target(&session, &args, &plan, existing)?;
             existing.partitions.len()
         }
-        None => {
-            if let Some(other) = other_target(
-                &fetch_checkpoints(&session, txn.filter(|_| early_shutdown.is_some()))
-                    .unwrap_or_default(),
-                &from,
-                &to,
-            ) {
-                out.warn(format!(
-                    "this transactional id tracked the copy of {from} to {other}, which can no \
-                     longer be resumed; use one id per target"
-                ));
-            }
-            let count = partitions.unwrap_or(i32::try_from(source.partitions.len())?);
-            let mut new = session.block_on(new_topic_like(&session.client, &source, &out))?;
-            new.name = to.to_string();
-            new.partitions = Some(count);
-            let reassignments =
-                || Reassignments::fetch(&session, [&source], session.client.config().api_timeout);
-            new.replicas = replicas
-                .or_else(|| i16::try_from(reassignments().replication_factor(&source)).ok());
-            new.configs.extend(args.config.iter().cloned());
-            for (_, outcome) in
-                session.block_on(session.client.admin().create_topics(&[new], false))?
-            {
-                match outcome {
-                    Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                        return Err(Failure::failed("topic_exists", error.to_string())
-                            .hint(APPEND_HINT)
-                            .into());
-                    }
-                    outcome => {
-                        _ = outcome.map_err(|error| {
-                            error::from_config_request(error, Some(ConfigScope::Topic), overrides())
-                        })?
-                    }
-                }
-            }
-            let created = session.block_on(session.client.wait_for_topic(&to, 1))?;
-            note_ineffective_topic_configs(&session, to.as_str(), overrides());
-            created.partitions.len()
-        }
+        None => create_target(&session, &args, &plan.source, &to)?.partitions.len(),
     };
     if args.no_records {
         return print_summary(&from, &to, [0, 0], 0.0, None, out);
     }
-    let keeps_partitions = target_partitions == source.partitions.len();
-    let routes = BTreeMap::from([(from.clone(), Route { to: to.clone(), keeps_partitions })]);
-    let mut shutdown = early_shutdown.unwrap_or_else(|| Shutdown::install(out))?;
-    let mut copier = early_copier
-        .map_or_else(|| Copier::new(session.endpoint(), session.endpoint(), txn, &out), Ok)?;
-    copier.add_routes(&routes)?;
-    if let Some(tp) = tps.first().filter(|_| earlier.is_some()) {
-        copier.verify_coordinator(tp)?;
+
+    let (mut shutdown, mut copier) = match early {
+        Some((shutdown, copier)) => (shutdown?, copier),
+        None => {
+            let shutdown = Shutdown::install(out)?;
+            (shutdown, Copier::new(endpoint, endpoint, txn, &out)?)
+        }
+    };
+    let total = plan.start(&mut copier, target_partitions).map_err(explain)?;
+    if !plan.resumes {
+        let explicit: Vec<&str> = args.overrides().map(|(name, _)| name).collect();
+        warn_lower_retention(&session, &plan.source, (&to, target_partitions), &explicit, out);
     }
-    // Read the checkpoints again now that earlier producers are fenced. The last transaction of a
-    // previous run may just have committed.
-    let before = matching_checkpoints(&fetch_checkpoints(&session, earlier)?, &session, &to);
-    // Every run commits an offset for each source partition.
-    let earlier_count = before.keys().filter(|tp| tp.topic == from).count();
-    if earlier_count > 0 && keeps_partitions != (earlier_count == target_partitions) {
-        out.warn(format!(
-            "{from} has gained partitions since the last run: a key may now map to a different \
-             partition of {to}"
+    copy_records(copier, &mut shutdown, params, &filter, total, out)
+}
+
+/// Adds the code and the hint to an error of the resume logic.
+fn explain(error: ResumeError) -> anyhow::Error {
+    match error {
+        ResumeError::OtherTarget { .. } => {
+            let hint =
+                format!("each target needs its own transactional id; with a new id, {APPEND_HINT}");
+            Failure::failed("topic_exists", error.to_string()).hint(hint).into()
+        }
+        ResumeError::FilterChanged(_) => {
+            let hint =
+                "repeat their -o, --grep, --jq and -s, or start a new copy with another --txn";
+            Failure::failed("filter_changed", error.to_string()).hint(hint).into()
+        }
+        ResumeError::Client(error) => error.into(),
+        ResumeError::Tool(error) => error.into(),
+    }
+}
+
+/// Fails unless the run may add records to a target that already exists.
+fn check_existing_target(
+    session: &Session,
+    args: &CopyArgs,
+    plan: &CopyPlan<'_>,
+    existing: &TopicInfo,
+) -> anyhow::Result<()> {
+    let from = &plan.source.name;
+    let to = &existing.name;
+    if !args.append && !plan.resumes {
+        let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
+        let hint = match args.txn {
+            Some(_) => format!("{NO_CHECKPOINT_HINT}; {APPEND_HINT}"),
+            None => {
+                format!("{APPEND_HINT}; to start over, choose another target or delete this one")
+            }
+        };
+        return Err(failure.hint(hint).into());
+    }
+
+    let has_topic_flags =
+        args.partitions.is_some() || args.replicas.is_some() || !args.config.is_empty();
+    // A resumed run repeats the flags of the run that created the topic.
+    if has_topic_flags && !plan.resumes {
+        let failure = Failure::usage(format!(
+            "topic '{to}' already exists: -p, -r and -c apply only to a new topic"
+        ));
+        return Err(failure.hint(format!("omit them; {APPEND_HINT}")).into());
+    }
+
+    if !args.no_records {
+        let hint = "add the schemas with 'klog schema register' instead, which assigns unused ids";
+        let endpoint = session.endpoint();
+        check_schema_conflicts(endpoint, &plan.source, endpoint, existing, hint)?;
+    }
+    if args.txn.is_some() && !plan.resumes {
+        session.out.info(format!(
+            "copying all of {from}: found no earlier run with this transactional id"
         ));
     }
-    check_filter(&before, &from, filter.hash)?;
-    copier.filter_hash = filter.hash;
-    let isolation: Isolation = session.client.config().consumer.isolation;
-    let ends = session.watermarks_at(&tps, isolation)?.require_all()?;
-    ends.warn_open_transactions(written.end_offsets(), "copied", &out);
-    for (tp, committed) in &before {
-        let Some((start, end)) = ends.of(tp) else { continue };
-        // A recreated source cannot cause this, because its old checkpoints were filtered out.
-        if end < committed.offset {
-            return Err(source_truncated(tp, committed.offset).into());
+    Ok(())
+}
+
+/// Creates the target like the source, except for `-p`, `-r` and `-c`.
+fn create_target(
+    session: &Session,
+    args: &CopyArgs,
+    source: &TopicInfo,
+    to: &TopicName,
+) -> anyhow::Result<TopicInfo> {
+    let count = args.partitions.unwrap_or(i32::try_from(source.partitions.len())?);
+    let mut new = session.block_on(new_topic_like(&session.client, source, &session.out))?;
+    new.name = to.to_string();
+    new.partitions = Some(count);
+    new.replicas = args.replicas;
+    if new.replicas.is_none() {
+        let reassignments =
+            Reassignments::fetch(session, [source], session.client.config().api_timeout);
+        new.replicas = i16::try_from(reassignments.replication_factor(source)).ok();
+    }
+    new.configs.extend(args.config.iter().cloned());
+
+    let outcomes = session.block_on(session.client.admin().create_topics(&[new], false))?;
+    for (_, outcome) in outcomes {
+        let Err(error) = outcome else { continue };
+        if error.code() == Some(ErrorCode::TopicAlreadyExists) {
+            return Err(Failure::failed("topic_exists", error.to_string())
+                .hint(APPEND_HINT)
+                .into());
         }
-        offsets::warn_skipped(&out, tp, committed.offset..start, None);
+        return Err(
+            error::from_config_request(error, Some(ConfigScope::Topic), args.overrides()).into()
+        );
     }
-    let offset_maps =
-        txn.map_or(Ok(BTreeMap::new()), |id| offset_maps_of(&session, id, &before, &to))?;
-    // A start that is relative to the log applies only to the first run. Later it would skip
-    // records.
-    let start = filter.range.from.filter(|start| {
-        earlier_count == 0 || matches!(start, OffsetExpr::At(_) | OffsetExpr::Time(_))
-    });
-    let ranges = session.block_on(time_range::resolve(
-        &session.client,
-        OffsetRange { from: start, ..filter.range },
-        &ends,
-        &out,
-    ))?;
-    let begin = |tp: &TopicPartition, start: Offset| {
-        before.get(tp).map_or(start, |committed| committed.offset.max(start))
-    };
-    let range = |tp: &TopicPartition| {
-        ranges.get(tp).map(|range| (begin(tp, range.start), begin(tp, range.end)))
-    };
-    let total: i64 = tps.iter().filter_map(range).map(|(start, end)| (end - start).get()).sum();
-    let epoch = |tp: &TopicPartition, at: Offset| {
-        before.get(tp).filter(|committed| committed.offset == at)?.epoch
-    };
-    let assignment = |tp: &TopicPartition| {
-        range(tp).map(|(at, end)| (tp.clone(), Position::resumed(at, epoch(tp, at)), Some(end)))
-    };
-    // Partitions with nothing to copy are needed only for their checkpoints.
-    let is_wanted = |(_, start, end): &(TopicPartition, Position, Option<Offset>)| {
-        txn.is_some() || *end != start.offset()
-    };
-    let positions: Vec<_> = tps.iter().filter_map(assignment).filter(is_wanted).collect();
-    copier.assign(&positions, &offset_maps, &as_of)?;
-    if txn.is_some() {
-        // The first checkpoint tells later runs that this copy owns the target.
-        copier.next_transaction()?;
-    }
-    if !resumes {
-        let explicit: Vec<&str> = overrides().map(|(name, _)| name).collect();
-        warn_lower_retention(&session, &source, (&to, target_partitions), &explicit, out);
-    }
+
+    let created = session.block_on(session.client.wait_for_topic(to, 1))?;
+    note_ineffective_topic_configs(session, to.as_str(), args.overrides());
+    Ok(created)
+}
+
+/// Copies the `total` offsets that are assigned to `copier`, and prints the summary.
+fn copy_records(
+    mut copier: Copier<'_>,
+    shutdown: &mut Shutdown,
+    params: CopyParams<'_>,
+    filter: &Filter,
+    total: i64,
+    out: Output,
+) -> anyhow::Result<()> {
+    let CopyParams { from, to, txn, .. } = params;
     let start_time = Instant::now();
     let mut predicate = filter.predicate();
-    let mut progress = out.progress(
-        "copied",
-        u64::try_from(total).ok().filter(|_| predicate.is_none()),
-        Unit::Records,
-    );
-    let outcome = copier.run_until(&mut shutdown.token, None, predicate.as_deref_mut(), |stored| {
+    let expected = if predicate.is_none() { u64::try_from(total).ok() } else { None };
+    let mut progress = out.progress("copied", expected, Unit::Records);
+
+    let copied = copier.run_until(&mut shutdown.token, None, predicate.as_deref_mut(), |stored| {
         progress.set(stored)
     });
-    let outcome = match outcome.and_then(|outcome| copier.checkpoint().map(|_| outcome)) {
+    let outcome = match copied {
         Ok(outcome) => outcome,
-        Err(error) => {
-            let is_gone = matches!(error.kind, ToolErrorKind::TargetDeleted);
-            let left = (!is_gone).then(|| describe_leftovers(&to, txn, copier.stored()));
-            copier.abort();
-            let Some(ClientError::Remade { .. }) = error.client_error() else {
-                left.into_iter().for_each(|left| out.warn(left));
-                return Err(error.into());
-            };
-            let hint = format!(
-                "to copy the recreated topic, first run 'klog topic delete {to}'; {APPEND_HINT}"
-            );
-            return Err(error.hint(hint).into());
-        }
+        Err(error) => return Err(abort(copier, error, params, out).into()),
     };
+    if let Err(error) = copier.checkpoint() {
+        return Err(abort(copier, error, params, out).into());
+    }
     progress.clear();
+
     copier.refresh_targets(offsets::BEST_EFFORT_TIMEOUT);
     if !copier.topics_with_deleted_target().is_empty() {
-        return Err(target_deleted(&to).into());
+        return Err(target_deleted(to).into());
     }
+
     let interrupted = (outcome != CopyOutcome::Done).then(|| {
         let failure = Failure::interrupted(format!(
             "interrupted before the end of {from}: the copy is incomplete"
@@ -386,18 +323,29 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
             Some(_) => failure.hint("run the same command again to resume"),
             None => failure.hint(format!(
                 "{}; only a copy with --txn can resume",
-                describe_leftovers(&to, None, copier.stored())
+                describe_leftovers(to, None, copier.stored())
             )),
         }
     });
-    print_summary(
-        &from,
-        &to,
-        [copier.stored(), copier.bytes],
-        start_time.elapsed().as_secs_f64(),
-        interrupted,
-        out,
-    )
+    let seconds = start_time.elapsed().as_secs_f64();
+    print_summary(from, to, [copier.stored(), copier.bytes], seconds, interrupted, out)
+}
+
+/// Aborts a failed copy and says what it has left in the target. Returns the error to report.
+fn abort(copier: Copier<'_>, error: ToolError, params: CopyParams<'_>, out: Output) -> ToolError {
+    let CopyParams { to, txn, .. } = params;
+    let stored_count = copier.stored();
+    copier.abort();
+
+    if let Some(ClientError::Remade { .. }) = error.client_error() {
+        return error.hint(format!(
+            "to copy the recreated topic, first run 'klog topic delete {to}'; {APPEND_HINT}"
+        ));
+    }
+    if !matches!(error.kind, ToolErrorKind::TargetDeleted) {
+        out.warn(describe_leftovers(to, txn, stored_count));
+    }
+    error
 }
 
 /// Returns the config with the client properties for copying records.
@@ -424,28 +372,6 @@ pub(super) fn connect(config: SessionConfig) -> anyhow::Result<Session> {
     Ok(session)
 }
 
-/// Fails if earlier runs used another filter. The checkpoints are already past the records that it
-/// left out.
-fn check_filter(
-    checkpoints: &Checkpoints,
-    from: &TopicName,
-    hash: Option<u64>,
-) -> Result<(), Failure> {
-    let mut own = checkpoints
-        .iter()
-        .filter(|(tp, _)| tp.topic == *from)
-        .filter_map(|(_, at)| CopyCheckpoint::decode(&at.metadata));
-    if own.all(|checkpoint| checkpoint.filter_hash == hash) {
-        return Ok(());
-    }
-    let message = format!(
-        "cannot resume the copy of {from}: earlier runs with this transactional id used a \
-         different filter"
-    );
-    Err(Failure::failed("filter_changed", message)
-        .hint("repeat their -o, --grep, --jq and -s, or start a new copy with another --txn"))
-}
-
 /// Warns about configs with which the target retains less than the source, unless the user set
 /// them. `count` is the target's partition count. Time-based retention is checked as the records
 /// are copied.
@@ -458,8 +384,9 @@ fn warn_lower_retention(
 ) {
     const BYTES: &str = "retention.bytes";
     let from = &source.name;
-    let [sources, targets] = [from, to]
-        .map(|topic| try_describe(session.endpoint(), [topic]).pop().flatten().unwrap_or_default());
+    let sources = try_describe(session.endpoint(), [from]).pop().flatten().unwrap_or_default();
+    let targets = try_describe(session.endpoint(), [to]).pop().flatten().unwrap_or_default();
+
     // The limit applies per partition.
     let capacity = |entries, count: usize| {
         Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128)
@@ -501,82 +428,6 @@ fn describe_leftovers(to: &TopicName, txn: Option<&str>, stored_count: u64) -> S
     }
 }
 
-/// Fetches the offsets that earlier runs with this transactional id committed.
-fn fetch_checkpoints(session: &Session, id: Option<&str>) -> Result<Checkpoints, ClientError> {
-    id.map_or(Ok(Checkpoints::new()), |id| {
-        session.block_on(session.client.admin().group_offsets(id, None))
-    })
-}
-
-/// Returns another target to which earlier runs copied this source. An id has one offset per
-/// partition, so runs that alternate between two targets would each copy everything again.
-fn other_target(checkpoints: &Checkpoints, from: &TopicName, to: &TopicName) -> Option<TopicName> {
-    let decoded = checkpoints
-        .iter()
-        .filter(|(tp, _)| tp.topic == *from)
-        .filter_map(|(_, committed)| CopyCheckpoint::decode(&committed.metadata));
-    decoded.map(|checkpoint| checkpoint.to).find(|target| target != to)
-}
-
-/// Returns the checkpoints that belong to this source and target.
-fn matching_checkpoints(
-    checkpoints: &Checkpoints,
-    session: &Session,
-    to: &TopicName,
-) -> Checkpoints {
-    let mut positions = checkpoints.clone();
-    let cluster = session.client.cluster();
-    positions.retain(|tp, committed| {
-        // Older klog versions stored no topic ids, or only the target's.
-        CopyCheckpoint::decode(&committed.metadata).is_some_and(|checkpoint| {
-            checkpoint.to == *to
-                && !cluster.is_recreated(to, checkpoint.target)
-                && !cluster.is_recreated(&tp.topic, checkpoint.source)
-        })
-    });
-    positions
-}
-
-/// Returns where the copied records end in the target. Fails if the target has lost some, for
-/// example in an unclean election, because resuming would leave a gap.
-fn offset_maps_of(
-    session: &Session,
-    id: &str,
-    before: &Checkpoints,
-    to: &TopicName,
-) -> anyhow::Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>> {
-    let ending = |at: &CommittedOffset| {
-        Some((
-            at.offset,
-            OffsetMap::ending_at(at.offset, CopyCheckpoint::decode(&at.metadata)?.end_min?),
-        ))
-    };
-    let offset_maps =
-        before.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect_map();
-    let targets: Vec<_> = offset_maps
-        .keys()
-        .map(|tp| TopicPartition { topic: to.clone(), partition: tp.partition })
-        .collect();
-    // Several source partitions may map to one target partition.
-    let ends = session.watermarks(&Vec::from_iter(BTreeSet::from_iter(targets.clone())))?;
-    for (target, (source, (_, offset_map))) in targets.iter().zip(&offset_maps) {
-        if ends.of(target).is_some_and(|(_, end)| end < offset_map.end_min()) {
-            let reset = format!(
-                "klog group reset {} -t {}:{} --to OFFSET",
-                shell_quote(id),
-                source.topic,
-                source.partition
-            );
-            let hint = format!(
-                "to start over, run 'klog topic delete {to}'; to choose where to resume, run: \
-                 {reset}"
-            );
-            return Err(target_truncated(target, offset_map.end_min()).hint(hint).into());
-        }
-    }
-    Ok(offset_maps)
-}
-
 /// Prints the summary. `interrupted` is set if a signal stopped the copy.
 fn print_summary(
     from: &TopicName,
@@ -587,13 +438,21 @@ fn print_summary(
     out: Output,
 ) -> anyhow::Result<()> {
     if out.json {
-        let mut object = json!({ "from": from.as_str(), "to": to.as_str(), "records": records, "bytes": bytes, "seconds": seconds });
+        let mut object = json!({
+            "from": from.as_str(),
+            "to": to.as_str(),
+            "records": records,
+            "bytes": bytes,
+            "seconds": seconds,
+        });
         if let Some(interrupted) = &interrupted {
             object["errors"] = json!([out.error_json(interrupted)]);
         }
         out.print_json(&object)?;
     } else {
-        interrupted.iter().for_each(|failure| out.error(failure));
+        if let Some(failure) = &interrupted {
+            out.error(failure);
+        }
         out.info(format!(
             "{}, {} from {from} to {to} in {seconds:.2} s",
             count_of(records, "record"),

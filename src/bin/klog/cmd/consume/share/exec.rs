@@ -16,7 +16,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 
-use super::ShareOptions;
+use super::format::format_record;
+use super::options::ShareOptions;
 use super::queue::Queue;
 use crate::cmd::consume::printer::Printer;
 use crate::error::Failure;
@@ -90,12 +91,11 @@ pub async fn run(
         };
         workers.record_error(result);
     }
+
     let mut can_poll = true;
     while !workers.running.is_empty() {
-        queue.consumer.acknowledge(
-            &Vec::from_iter(workers.delayed.drain(..).map(|job| job.delivery)),
-            AcknowledgeType::Release,
-        );
+        let delayed: Vec<_> = workers.delayed.drain(..).map(|job| job.delivery).collect();
+        queue.consumer.acknowledge(&delayed, AcknowledgeType::Release);
         tokio::select! {
             Some(job) = workers.running.join_next() => {
                 let result = workers.finish(queue, job?);
@@ -104,6 +104,7 @@ pub async fn run(
             result = queue.release_arrivals(), if can_poll => can_poll = result.is_ok(),
         }
     }
+
     match (workers.error, workers.failed.len()) {
         (Some(error), _) => Err(error),
         (None, 0) => Ok(()),
@@ -170,7 +171,7 @@ impl Workers<'_> {
     ) -> anyhow::Result<()> {
         let tp = records.fetched().tp().clone();
         let mut input = Vec::new();
-        super::format(&mut self.printer, &mut input, records.fetched(), record)?;
+        format_record(&mut self.printer, &mut input, records.fetched(), record)?;
         let mut command = Command::new(SHELL);
         command.args(["-c", "--", self.command]).stdin(Stdio::piped());
         for (name, _) in
@@ -203,6 +204,7 @@ impl Workers<'_> {
                 .hint("check the program's path and permissions")
                 .into());
         }
+
         if status.success() {
             queue.consumer.acknowledge(&[delivery], AcknowledgeType::Accept);
             self.consecutive_failures = 0;
@@ -219,7 +221,9 @@ impl Workers<'_> {
                 "the command failed ({status}) on delivery {} of {tp}, offset {offset}",
                 delivery.count()
             ));
-            self.failed.extend(queue.is_bounded().then_some((tp, offset)));
+            if queue.is_bounded() {
+                self.failed.insert((tp, offset));
+            }
         }
         Ok(())
     }
@@ -234,11 +238,10 @@ async fn feed(mut child: Child, input: Vec<u8>) -> io::Result<ExitStatus> {
     };
     drop(stdin);
     let status = child.wait().await;
-    written
-        .or_else(
-            |error| if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) },
-        )
-        .and(status)
+    match written {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
+        Ok(()) | Err(_) => status,
+    }
 }
 
 /// Omits a key or header that is null, contains NUL or does not fit. Of repeated headers, the last
@@ -269,6 +272,7 @@ fn set_variables(
             )
         })
         .collect_map();
+
     let mut free = VARIABLE_BYTES_MAX;
     for (name, value) in [(format!("{PREFIX}KEY"), record.key)].into_iter().chain(headers) {
         if let Some(value) =

@@ -6,7 +6,7 @@ use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::format::terminal::Rendering;
 
 use crate::args::ConnectionArgs;
-use crate::cmd::consume::command::ConsumeArgs;
+use crate::cmd::consume::args::ConsumeArgs;
 use crate::cmd::consume::options::{Layout, Options, parse_offset};
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
@@ -37,6 +37,7 @@ impl ShareOptions {
         if let Some((message, _)) = missing.into_iter().find(|(_, is_missing)| *is_missing) {
             return Err(Failure::usage(message).hint("use --share GROUP --exec COMMAND [-j N]"));
         }
+
         let Some(group) = &args.share else { return Ok(None) };
         let conflicts = [
             ("group", args.group.is_some(), "a group is either a consumer group or a share group"),
@@ -56,6 +57,7 @@ impl ShareOptions {
         if let Some((flag, _, reason)) = conflicts.into_iter().find(|(_, is_given, _)| *is_given) {
             return Err(Failure::usage(format!("cannot use --{flag} with --share: {reason}")));
         }
+
         if args.isolation.is_some() || connection.property("isolation.level").is_some() {
             return Err(Failure::usage(
                 "cannot set the isolation level with --share: it is a config of the group",
@@ -65,12 +67,14 @@ impl ShareOptions {
                 shell_quote(group)
             )));
         }
+
         if connection.property("enable.auto.commit").is_some() {
             return Err(Failure::usage(
                 "cannot use enable.auto.commit with --share: every record is acknowledged",
             )
             .hint("to read records without removing them from the queue, omit --share"));
         }
+
         let is_unsupported = |text: &&String| {
             text.starts_with("e@")
                 || parse_offset(text)
@@ -82,11 +86,13 @@ impl ShareOptions {
             ))
             .hint("use start, end, N, +N, -N or @TIME, and -e or -c to stop"));
         }
+
         if args.exec.as_ref().is_some_and(|command| command.trim().is_empty()) {
             return Err(Failure::usage(
                 "the command of --exec is empty, so it would accept every record",
             ));
         }
+
         let jobs = args.jobs.unwrap_or(1);
         if !(1..=JOBS_MAX).contains(&jobs) {
             return Err(Failure::usage(format!("-j must be between 1 and {JOBS_MAX}")));
@@ -105,7 +111,9 @@ impl ShareOptions {
         options.range.to = None;
         // Automatic decoding on a terminal tolerates errors, and would make a command's input
         // depend on klog's stdout.
-        options.decoding.take_if(|_| args.deserializer.is_empty());
+        if args.deserializer.is_empty() {
+            options.decoding = None;
+        }
         if self.command.is_none() {
             return;
         }

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use klog::client::{AcknowledgeType, ShareDelivery, ShareRecords};
 use klog::types::TopicPartition;
 
+use super::format::format_record;
 use super::queue::Queue;
-use crate::cmd::consume::POLL_TIMEOUT;
 use crate::cmd::consume::printer::Printer;
 use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
+use crate::cmd::consume::timeouts::POLL_TIMEOUT;
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
 const WINDOW_MAX: usize = 500;
@@ -67,25 +68,29 @@ impl RecordWriter<'_> {
             // Continue after a bad record, or each rerun would also use up a delivery attempt of
             // the records behind it.
             if let Err(error) =
-                super::format(&mut self.printer, self.stdout.buffer(), fetched, record)
+                format_record(&mut self.printer, self.stdout.buffer(), fetched, record)
             {
                 failure.get_or_insert(error);
                 return ControlFlow::Continue(());
             }
             self.unread.push(delivery);
-            let result = if self.stdout.end_record(index, record.offset.next()) {
-                self.flush(queue, tp)
-            } else {
-                Ok(())
-            };
+            let is_due = self.stdout.end_record(index, record.offset.next());
+            let result = if is_due { self.flush(queue, tp) } else { Ok(()) };
             if result.is_err() || queue.shutdown.is_requested() {
                 ControlFlow::Break(result)
             } else {
                 ControlFlow::Continue(())
             }
         })?;
-        let written = flow.break_value().unwrap_or(Ok(())).and_then(|()| self.flush(queue, tp));
-        failure.map_or(written.map_err(Into::into), |failure| Err(failure.into()))
+
+        let written = match flow {
+            ControlFlow::Break(Err(error)) => Err(error),
+            ControlFlow::Break(Ok(())) | ControlFlow::Continue(()) => self.flush(queue, tp),
+        };
+        if let Some(failure) = failure {
+            return Err(failure.into());
+        }
+        Ok(written?)
     }
 
     /// Blocks until the reader has read all output, or until a signal. The consumer's tasks renew

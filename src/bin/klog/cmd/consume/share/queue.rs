@@ -122,27 +122,26 @@ impl<'a> Queue<'a> {
     /// Applies `-e` and `--timeout`. Call it when no record is being processed.
     pub async fn check_end(&mut self) -> anyhow::Result<()> {
         let mut error = self.consumer.retriable_error();
-        let idle_for = self
-            .consumer
-            .is_idle()
-            .then(|| self.idle_since.get_or_insert_with(Instant::now).elapsed());
-        if let Some(idle_for) = idle_for.filter(|_| self.options.exit) {
+        let mut idle_for = None;
+        if self.consumer.is_idle() {
+            idle_for = Some(self.idle_since.get_or_insert_with(Instant::now).elapsed());
+        }
+        if self.options.exit
+            && let Some(idle_for) = idle_for
+        {
             if Instant::now() < self.next_lag_check {
                 return Ok(());
             }
-            match self
-                .shutdown
-                .clone()
-                .run_until_requested(self.is_drained(idle_for))
-                .await
-                .unwrap_or(Ok(false))
-            {
+            let drained =
+                self.shutdown.clone().run_until_requested(self.is_drained(idle_for)).await;
+            match drained.unwrap_or(Ok(false)) {
                 Ok(is_drained) => self.is_finished = is_drained,
                 Err(cause) if cause.is_retriable() => error = Some(cause),
                 Err(cause) => return Err(cause.into()),
             }
             self.next_lag_check = Instant::now() + (idle_for / 4).min(Duration::from_secs(1));
         }
+
         // Joining the group does not count as idle time.
         let is_joining = self.received == 0 && self.idle_since.is_none() && error.is_none();
         let grace = if is_joining { self.client.config().api_timeout } else { Duration::ZERO };
@@ -202,8 +201,11 @@ impl<'a> Queue<'a> {
         if has_timed_out || (self.options.exit && failing_for >= NO_LEADER_TIMEOUT) {
             return Err(error.into());
         }
-        if failing_for >= WARN_AFTER && self.warnings.insert(error.to_string()) {
-            self.out.warn(format!("{error}; retrying"));
+        if failing_for >= WARN_AFTER {
+            let is_new = self.warnings.insert(error.to_string());
+            if is_new {
+                self.out.warn(format!("{error}; retrying"));
+            }
         }
         Ok(())
     }

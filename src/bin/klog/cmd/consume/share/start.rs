@@ -11,7 +11,7 @@ use klog::toolkit::groups::GroupState;
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::types::TopicName;
 
-use crate::cmd::consume::start_offset;
+use crate::cmd::consume::selection::start_offset;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
 use crate::output::Output;
@@ -39,6 +39,7 @@ pub async fn initialize(
              before"
         ));
     }
+
     let partitions = old
         .iter()
         .filter_map(|name| cluster.topics.get(name))
@@ -47,6 +48,7 @@ pub async fn initialize(
     if new.is_empty() && added.is_empty() {
         return Ok(());
     }
+
     let config = match admin.group_configs(group).await {
         Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => None,
         result => result?.into_iter().find(|entry| entry.name == RESET_CONFIG),
@@ -63,6 +65,7 @@ pub async fn initialize(
             list_of(added)
         ));
     }
+
     if new.is_empty() {
         return Ok(());
     }
@@ -93,12 +96,14 @@ pub async fn initialize(
         }
         result => result?,
     }
+
     if is_set.is_none() {
         out.warn(format!(
             "set the start offsets without regard to {RESET_CONFIG}: reading it needs \
              DescribeConfigs on the group"
         ));
     }
+
     // With the broker's default, `latest`, the group would skip the first records of partitions
     // that are added later.
     if is_new_group && is_set == Some(false) {
@@ -161,7 +166,8 @@ async fn store(
     start: OffsetExpr,
 ) -> Result<(), ClientError> {
     let admin = client.admin();
-    let mut starts = offsets::resolve(&admin, start, &watermarks(client, topics).await?).await?;
+    let ends = watermarks(client, topics).await?;
+    let mut starts = offsets::resolve(&admin, start, &ends).await?;
     // The request is unconditional, so check again as late as possible: another member may have
     // come and gone.
     let new = new_topics(&admin, group, topics).await?;
@@ -169,19 +175,18 @@ async fn store(
     if starts.is_empty() {
         return Ok(());
     }
-    admin
-        .alter_share_group_offsets(group, &starts)
-        .await?
-        .into_iter()
-        .try_for_each(|(_, result)| result)
+    for (_, result) in admin.alter_share_group_offsets(group, &starts).await? {
+        result?;
+    }
+    Ok(())
 }
 
 fn explain_unsupported(error: ClientError) -> anyhow::Error {
-    match matches!(error, ClientError::Unsupported { .. })
-        || error.code() == Some(ErrorCode::UnsupportedVersion)
-    {
-        true => anyhow::Error::from(error)
-            .context("--share requires brokers with share groups (Kafka 4.2 or later)"),
-        false => error.into(),
+    let is_unsupported = matches!(error, ClientError::Unsupported { .. })
+        || error.code() == Some(ErrorCode::UnsupportedVersion);
+    if !is_unsupported {
+        return error.into();
     }
+    anyhow::Error::from(error)
+        .context("--share requires brokers with share groups (Kafka 4.2 or later)")
 }

@@ -1,0 +1,416 @@
+//! The poll loop: handles the consumer's events until an end, `-c`, `--timeout` or a signal.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use futures_util::FutureExt as _;
+use klog::client::{ClientError, Event, GroupProtocol};
+use klog::toolkit::offsets::{self, NO_LEADER_TIMEOUT};
+use klog::types::{TopicName, TopicPartition};
+
+use super::group;
+use super::merge::Merge;
+use super::options::Options;
+use super::plan::Plan;
+use super::reader::{Interrupted, Outcome, Reader};
+use super::stdout::FlushUntil;
+use super::timeouts::{NOTICE_AFTER, POLL_TIMEOUT};
+use crate::error::{self, Failure};
+use crate::output::report::count_of;
+use crate::output::{self, Unit};
+
+const SLOW_REBALANCE_HINT: &str =
+    "the rebalance may be waiting for a dead member (see 'klog group describe')";
+
+/// The timers and notices of the poll loop.
+struct WaitState {
+    /// The start of the idle time that `--timeout` limits.
+    last_record: Instant,
+    last_fetch: Instant,
+    unassigned_since: Instant,
+    has_reported_rebalance: bool,
+    /// Whether no broker was reachable at the last empty poll.
+    is_disconnected: bool,
+    /// The connection errors of the current outage that already had a warning.
+    reported_errors: BTreeSet<String>,
+}
+
+impl Reader<'_> {
+    /// Consumes until the plan is done, or until `-c`, `--timeout` or a signal ends the run.
+    pub async fn consume(
+        &mut self,
+        options: &Options,
+        topics: &[TopicName],
+        plan: &mut Plan,
+    ) -> anyhow::Result<Outcome> {
+        if self.in_group {
+            self.subscribe(options, topics).await?;
+        } else {
+            self.consumer.assign_more(&plan.positions(), &plan.metadata).await?;
+            for tp in plan.unresolved() {
+                self.consumer.pause(tp);
+            }
+        }
+
+        // Follow mode waits for leaders indefinitely.
+        self.consumer.set_retry_timeout(plan.has_end().then_some(NO_LEADER_TIMEOUT));
+        let mut progress = self.out.progress("consumed", plan.total(), Unit::Records);
+        if !plan.has_end() || !output::is_stdout_redirected() {
+            progress.clear();
+        }
+
+        let now = Instant::now();
+        let mut waits = WaitState {
+            last_record: now,
+            last_fetch: now,
+            unassigned_since: now,
+            has_reported_rebalance: false,
+            is_disconnected: false,
+            reported_errors: BTreeSet::new(),
+        };
+
+        // Output is flushed when no more records are ready. That adds no delay, and a busy topic
+        // still gets large writes.
+        let mut is_idle = false;
+        let mut count_reached = false;
+        while !self.shutdown.is_requested() && !count_reached && !plan.is_done() {
+            let wait = if is_idle { POLL_TIMEOUT } else { Duration::ZERO };
+            let poll_started = Instant::now();
+            let event = tokio::select! {
+                event = self.consumer.poll(wait) => event?,
+                () = self.shutdown.wait() => break,
+            };
+            if let Some(merge) = &mut self.merge {
+                merge.add_wait_time(poll_started.elapsed());
+            }
+
+            let before = self.printer.printed;
+            let has_waited = std::mem::replace(&mut is_idle, event.is_none());
+            count_reached = match event {
+                None => self.on_empty_poll(options, plan, has_waited, &mut waits).await?,
+                Some(event) => {
+                    let restarts_timeout = self.observe(&event, &mut waits);
+                    let count_reached = self.on_event(event, options, plan).await?;
+                    if restarts_timeout {
+                        waits.last_record = Instant::now();
+                    }
+                    count_reached
+                }
+            };
+            if self.printer.printed > before {
+                waits.last_record = Instant::now();
+                progress.set(self.printer.printed);
+            } else if self.stdout.is_reader_closed() {
+                // Do not wait for a write to fail, because there may be no more records.
+                return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
+            }
+
+            self.check_assignment_wait(plan, &mut waits)?;
+            // In follow mode, timing out with records still in the merge would look like a complete
+            // result.
+            let has_buffered =
+                || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::has_records);
+            let has_timed_out =
+                options.timeout.is_some_and(|timeout| waits.last_record.elapsed() >= timeout);
+            if has_timed_out && !count_reached && !plan.is_done() && !has_buffered() {
+                count_reached = self.emit_merged(options.count, plan, true)?;
+                return if count_reached {
+                    Ok(self.outcome())
+                } else {
+                    self.timed_out(options, plan, waits.last_fetch)
+                };
+            }
+            self.commit_if_due()?;
+            self.follow_changes(plan).await?;
+        }
+
+        if !count_reached && plan.is_done() {
+            self.emit_merged(options.count, plan, true)?;
+            let checked =
+                self.shutdown.clone().run_until_requested(self.check_unfinished(plan)).await;
+            checked.ok_or(Interrupted)??;
+        }
+        progress.clear();
+        if count_reached || plan.is_done() { Ok(self.outcome()) } else { Err(Interrupted.into()) }
+    }
+
+    /// Notes the time of a fetch and the first end offset of its partition. Returns whether the
+    /// event restarts `--timeout`.
+    fn observe(&mut self, event: &Event, waits: &mut WaitState) -> bool {
+        match event {
+            Event::Records(fetched) => {
+                waits.last_fetch = Instant::now();
+                let Some(end) = fetched.end() else { return false };
+                let first_end = *self.first_ends.entry(fetched.tp().clone()).or_insert(end);
+                // A filter may match any of the records that already existed at the first fetch.
+                fetched.next_offset() < first_end
+            }
+            // Time spent fetching the committed offsets does not count towards `--timeout`.
+            Event::Assigned(partitions) => !partitions.is_empty(),
+            Event::Revoked(_) | Event::Lost(_) | Event::Remade(_) | Event::Failed { .. } => false,
+        }
+    }
+
+    /// Flushes the output and reports unreachable brokers. Returns whether `-c` is reached.
+    async fn on_empty_poll(
+        &mut self,
+        options: &Options,
+        plan: &mut Plan,
+        has_waited: bool,
+        waits: &mut WaitState,
+    ) -> anyhow::Result<bool> {
+        let started = Instant::now();
+        if has_waited {
+            let truncated =
+                offsets::truncated_ends(&self.out, &self.consumer, plan.existing_ends()).await;
+            plan.truncate_ends(truncated);
+        }
+        let count_reached = self.on_idle(options.count, plan, has_waited)?;
+        // Time spent on a slow reader does not count towards `--timeout`.
+        waits.last_record += started.elapsed();
+        let unreachable = self.consumer.unreachable();
+        waits.is_disconnected = unreachable.is_some();
+        // A broker that comes back can fail for a new reason, such as its certificate, so report
+        // each distinct error.
+        if let Some(error) = unreachable
+            && !plan.has_end()
+        {
+            let is_new = waits.reported_errors.insert(error.to_string());
+            if is_new {
+                self.out.warn(format!("{error}; waiting for a broker"));
+            }
+        } else {
+            waits.reported_errors.clear();
+        }
+        Ok(count_reached)
+    }
+
+    /// Holds back `--timeout` while the member waits for an assignment, and explains a long wait.
+    /// Fails if the group cannot be joined.
+    fn check_assignment_wait(&self, plan: &Plan, waits: &mut WaitState) -> anyhow::Result<()> {
+        if !self.is_awaiting_assignment(plan) {
+            waits.unassigned_since = Instant::now();
+        } else if let Some(error) = self.join_error(plan) {
+            return Err(anyhow::Error::from(error).context("cannot join the group"));
+        } else if !waits.is_disconnected
+            && waits.unassigned_since.elapsed() < self.consumer.client().config().api_timeout
+        {
+            // The default API timeout is longer than the session timeout of a dead member (45 s),
+            // which can delay a rebalance.
+            waits.last_record = Instant::now();
+            if !waits.has_reported_rebalance && waits.unassigned_since.elapsed() >= NOTICE_AFTER {
+                waits.has_reported_rebalance = true;
+                let reason = self.consumer.coordinator_error().map(|(_, error)| error.to_string());
+                self.out.info(format!(
+                    "waiting for a partition assignment: {}",
+                    reason.as_deref().unwrap_or(SLOW_REBALANCE_HINT)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether `-c` is reached.
+    async fn on_event(
+        &mut self,
+        event: Event,
+        options: &Options,
+        plan: &mut Plan,
+    ) -> anyhow::Result<bool> {
+        if let Event::Records(fetched) = &event {
+            if self.owned.contains(fetched.tp()) {
+                self.stdout.set_start(fetched.tp(), fetched.from_offset());
+            }
+            // Prefetched records still arrive after a partition is finished. They are not printed,
+            // so they must not advance its position.
+            if plan.has_end() && !plan.open().contains(fetched.tp()) {
+                self.consumer.pause(fetched.tp());
+                return Ok(false);
+            }
+            offsets::warn_discontinuity(&self.out, fetched, plan.end(fetched.tp()));
+            if let Some(rewound) = fetched.rewound() {
+                self.stdout.rewind(fetched.tp(), rewound.start);
+                // The committed offset may be reached again with another leader epoch, and must
+                // then be committed again.
+                self.committer.forget(fetched.tp());
+            }
+        }
+
+        match event {
+            Event::Records(fetched) if self.merge.is_some() => {
+                return self.buffer_for_merge(&fetched, options.count, plan);
+            }
+            Event::Records(fetched) => return self.print(&fetched, options.count, plan),
+            Event::Assigned(partitions) => {
+                let retry_for = if plan.has_end() {
+                    Duration::ZERO
+                } else {
+                    options.timeout.unwrap_or(Duration::MAX)
+                };
+                self.shutdown
+                    .clone()
+                    .run_until_requested(self.assigned(&partitions, plan, retry_for))
+                    .await
+                    .unwrap_or(Ok(()))?;
+            }
+            Event::Revoked(partitions) => self.on_revoked(partitions, plan).await?,
+            Event::Lost(partitions) => {
+                self.warn_evicted();
+                self.drop_partitions(&partitions, plan, self.consumer.assignment().is_empty());
+            }
+            Event::Remade(partitions) => self.on_recreated(&partitions, plan)?,
+            Event::Failed { tp, error } => self.fail(&tp, error, plan)?,
+        }
+        Ok(false)
+    }
+
+    /// Commits what was read from stdout, and then gives up the partitions.
+    async fn on_revoked(
+        &mut self,
+        partitions: BTreeSet<TopicPartition>,
+        plan: &mut Plan,
+    ) -> anyhow::Result<()> {
+        self.flush_stdout(FlushUntil::Read)?;
+        let positions = self.positions();
+        let result = self
+            .shutdown
+            .clone()
+            .run_until_requested(self.committer.commit_and_wait(&self.consumer, positions))
+            .await;
+        // After a signal, the final commit covers these partitions. They stay assigned,
+        // because there is no further poll.
+        let Some(retriable_error) = result.transpose()? else { return Ok(()) };
+        let was_evicted = self.committer.take_evicted();
+        if was_evicted {
+            self.warn_evicted();
+        } else if let Some(error) = retriable_error
+            && self.printer.printed > 0
+        {
+            self.out.warn(format!(
+                "the offset commit before a rebalance was not confirmed, so records may \
+                         be redelivered: {error}"
+            ));
+        }
+
+        let is_classic =
+            self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
+        let has_lost_all = is_classic || partitions.len() == self.consumer.assignment().len();
+        self.drop_partitions(&partitions, plan, has_lost_all);
+        if !plan.has_end() {
+            tokio::spawn(
+                group::warn_deleted_topics(self.consumer.client().clone(), partitions, self.out)
+                    .boxed(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Handles partitions whose topic was deleted and recreated. Follow mode consumes the new
+    /// topic. A run with an end fails, because its end offsets belong to the old topic.
+    fn on_recreated(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        plan: &mut Plan,
+    ) -> Result<(), ClientError> {
+        for tp in partitions {
+            self.forget(tp, plan);
+            if plan.has_end() {
+                self.owned.remove(tp);
+                self.consumer.pause(tp);
+                if plan.open().contains(tp) {
+                    self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+                }
+            }
+        }
+        if !plan.has_end() {
+            self.report_recreated(partitions.iter());
+        }
+        Ok(())
+    }
+
+    /// Returns the result after `--timeout`. Follow mode succeeds. A run with `-c` or an end fails,
+    /// because its output is incomplete.
+    fn timed_out(
+        &self,
+        options: &Options,
+        plan: &Plan,
+        last_fetch: Instant,
+    ) -> anyhow::Result<Outcome> {
+        if self.is_awaiting_assignment(plan) {
+            let failure = Failure::failed(
+                "timeout",
+                "timed out waiting for a partition assignment (--timeout)",
+            )
+            .hint(SLOW_REBALANCE_HINT);
+            let join_error = self
+                .consumer
+                .coordinator_error()
+                .map(|(_, error)| anyhow::Error::from(error).context("cannot join the group"));
+            return Err(join_error.unwrap_or_else(|| failure.into()));
+        }
+
+        let printed = self.printer.printed;
+        let message = match options.count {
+            Some(count) => format!("timed out after {printed} of {count} records (--timeout)"),
+            None if plan.has_end() => format!(
+                "timed out before the end (--timeout), after {}",
+                count_of(printed, "record")
+            ),
+            None => {
+                let has_more = |tp: &&TopicPartition| {
+                    self.consumer
+                        .position(tp)
+                        .is_some_and(|at| Some(at) < self.consumer.cached_end_offset(tp))
+                };
+                // Throttling counts as a stall. Records that a filter drops do not, and more of
+                // them may be in flight right now.
+                let is_stalled =
+                    options.timeout.is_some_and(|timeout| last_fetch.elapsed() >= timeout / 2);
+                if let Some(tp) = self.consumer.assignment().iter().find(has_more)
+                    && is_stalled
+                {
+                    self.out.warn(format!(
+                        "{tp} has more records, but fetching them timed out (--timeout)"
+                    ));
+                }
+                return Ok(self.outcome());
+            }
+        };
+        Err(Failure::failed("timeout", message).into())
+    }
+
+    /// Flushes stdout, commits what was read and leaves the group, whatever the outcome.
+    pub async fn close(mut self, outcome: anyhow::Result<Outcome>) -> anyhow::Result<Outcome> {
+        let drained = match self.flush_stdout(FlushUntil::Read) {
+            Err(error) if error.is::<Interrupted>() => Ok(()),
+            drained => drained,
+        };
+        let closed = self.stdout.close().map_err(anyhow::Error::from);
+        let flushed = drained.and(closed);
+        let committed = self.commit_final().await;
+        let left = self.consumer.close().await;
+
+        // After an earlier failure, a second message about the coordinator adds nothing.
+        if let Err(error) = left
+            && outcome.is_ok()
+            && committed.is_ok()
+        {
+            self.out.warn(format!(
+                "cannot leave the group, which may wait for this member until session.timeout.ms \
+                 expires: {error}"
+            ));
+        }
+
+        self.out.debug(count_of(self.printer.printed, "record"));
+        match outcome.and_then(|outcome| flushed.map(|()| outcome)) {
+            // A broken pipe is not a failure, but it must not hide one.
+            Err(error) if error::is_broken_pipe(&error) && self.failed => {
+                committed.and(Ok(Outcome::PartlyFailed))
+            }
+            Err(error) if error::is_broken_pipe(&error) => committed.and(Err(error)),
+            Err(error) => Err(error),
+            Ok(outcome) => committed.map(|()| outcome),
+        }
+    }
+}

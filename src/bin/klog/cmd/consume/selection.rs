@@ -1,0 +1,77 @@
+//! Resolves the flags to the topics and partitions to consume, and to the position to start at.
+
+use klog::client::{OffsetReset, Topics, try_concurrently};
+use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
+use klog::toolkit::format::time::now_ms;
+use klog::toolkit::offsets;
+use klog::types::{TopicName, TopicPartition};
+
+use super::options::Options;
+use super::subscription::Subscription;
+use crate::cmd::topic;
+use crate::error::Failure;
+use crate::session::Session;
+
+/// Returns the topics to consume. Patterns select from the topics that exist now.
+pub fn topics(session: &Session, options: &Options) -> anyhow::Result<Vec<TopicName>> {
+    let patterns = match &options.subscription {
+        Subscription::Named(names) => {
+            session.block_on(try_concurrently(
+                names.iter().map(|name| session.client.refresh_topic(name, false)),
+            ))?;
+            return Ok(names.clone());
+        }
+        Subscription::Patterns(patterns) => patterns,
+    };
+    let cluster = session.block_on(session.client.metadata(Topics::All))?;
+    let found: Vec<TopicName> =
+        options.subscription.select(&cluster).into_iter().map(|topic| topic.name.clone()).collect();
+    if found.is_empty() && options.group.is_none() {
+        let failure = Failure::failed(
+            "unknown_topic",
+            format!("no topic matches '{}'", options.topics.join("', '")),
+        );
+        return Err(failure.hint("see 'klog topic list'").into());
+    }
+    topic::check_patterns(&cluster, patterns, options.range.to.is_none(), session.out)?;
+    Ok(found)
+}
+
+/// Returns the partitions to consume. A named topic must have all partitions of `-p`. With
+/// patterns, one match is enough.
+pub fn partitions(
+    session: &Session,
+    options: &Options,
+    topics: &[TopicName],
+) -> anyhow::Result<Vec<TopicPartition>> {
+    let named = if options.regex { None } else { options.partitions.as_ref() };
+    let requests =
+        topics.iter().map(|topic| offsets::list_partitions(&session.client, topic.as_str(), named));
+    let mut tps = session.block_on(try_concurrently(requests))?.concat();
+    if let Some(selected) = &options.partitions {
+        tps.retain(|tp| selected.contains(&tp.partition.get()));
+        if tps.is_empty() {
+            let message = format!(
+                "no topic matching '{}' has any of the requested partitions",
+                options.topics.join("', '")
+            );
+            return Err(Failure::failed("unknown_partition", message).into());
+        }
+    }
+    Ok(tps)
+}
+
+/// Returns the start offset from `-o`, or else from `auto.offset.reset`.
+pub fn start_offset(range: OffsetRange, reset: OffsetReset, in_group: bool) -> OffsetExpr {
+    match (range.from, reset) {
+        (Some(expr), _) if expr != OffsetExpr::Stored => expr,
+        (_, OffsetReset::Earliest) => OffsetExpr::Start,
+        (_, OffsetReset::Latest) => OffsetExpr::End,
+        (_, OffsetReset::ByDuration(age)) => OffsetExpr::Time(
+            now_ms().saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX)),
+        ),
+        // Only a group can lack a committed offset.
+        (_, OffsetReset::None) if in_group => OffsetExpr::Stored,
+        (_, OffsetReset::None) => OffsetExpr::Start,
+    }
+}

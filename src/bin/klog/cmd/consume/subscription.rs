@@ -1,0 +1,32 @@
+//! The topics to consume, by name or by pattern.
+
+use klog::client::{Cluster, TopicInfo};
+use klog::types::TopicName;
+use regex::Regex;
+
+/// The topics to consume.
+#[derive(Clone, Debug)]
+pub enum Subscription {
+    Named(Vec<TopicName>),
+    /// The non-internal topics whose whole name matches one of these patterns. Each has its source
+    /// text.
+    Patterns(Vec<(String, Regex)>),
+}
+
+impl Subscription {
+    /// Returns the subscribed topics in `cluster`.
+    pub fn select<'c>(&self, cluster: &'c Cluster) -> Vec<&'c TopicInfo> {
+        match self {
+            Subscription::Named(names) => {
+                names.iter().filter_map(|name| cluster.topics.get(name)).collect()
+            }
+            Subscription::Patterns(patterns) => {
+                let is_match = |topic: &&TopicInfo| {
+                    !topic.internal
+                        && patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str()))
+                };
+                cluster.topics.values().filter(is_match).collect()
+            }
+        }
+    }
+}
