@@ -13,7 +13,7 @@ use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::support::cli::ok;
 use crate::support::produce::{Produce, batch};
-use crate::support::raw::{RawConnection, padded_request};
+use crate::support::raw::{RawConnection, metadata_request, padded_request};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// A fetch that waits up to `max_wait_ms` on an empty partition.
@@ -164,12 +164,12 @@ fn max_connections_delays_new_clients() {
         [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
     first.call(0, &versions);
     second.call(0, &versions);
-    third.send(0, &versions).unwrap();
-    third.set_read_timeout(Duration::from_millis(100));
-    assert!(third.read_frame().is_err(), "the client waits for a free connection slot");
+    node.wait_for_log("new clients wait");
+    // The response shows whether the request was handled before or after the topic's creation.
+    third.send(12, &metadata_request(["later"])).unwrap();
+    first.create_topic("later");
     drop(first);
-    third.set_read_timeout(TEST_TIMEOUT);
-    assert!(third.read_frame().unwrap().is_some());
+    assert!(third.read_topic_exists(), "the client waits for a free connection slot");
 }
 
 /// The config is persisted, so a restart would not help.
@@ -217,16 +217,18 @@ fn large_requests_wait_for_memory_and_small_ones_do_not() {
     let [mut holder, mut large, mut small] =
         [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
     holder.send_bytes(&padded_request(LARGE_BYTES)[..LARGE_BYTES]).unwrap();
-    let request = padded_request(300_000);
+    // About 300 kB. The response shows whether the request was handled before or after the
+    // creation of its first topic.
+    let padding = "x".repeat(30_000);
+    let names = ["later"].into_iter().chain([padding.as_str(); 10]);
+    let (request, _) = large.frames(12, &[metadata_request(names)]);
     large.send_bytes(&[&padded_request(100), &request[..]].concat()).unwrap();
     assert!(large.read_frame().unwrap().is_some(), "the earlier request gets its response");
     small.send_bytes(&padded_request(200_000)).unwrap();
     assert!(small.read_frame().unwrap().is_some());
-    large.set_read_timeout(Duration::from_millis(100));
-    assert!(large.read_frame().is_err(), "it waits until there is memory");
+    small.create_topic("later");
     drop(holder);
-    large.set_read_timeout(TEST_TIMEOUT);
-    assert!(large.read_frame().unwrap().is_some());
+    assert!(large.read_topic_exists(), "it waits until there is memory");
 }
 
 #[test]

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::TcpStream;
-use std::time::Duration;
 
 use klog::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
@@ -13,7 +12,7 @@ use klog::wire::error::ErrorCode;
 
 use crate::support::in_process::{InProcessCluster, block, id};
 use crate::support::port::Port;
-use crate::support::raw::RawConnection;
+use crate::support::raw::{RawConnection, metadata_request};
 use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::tls::{key_store, pem};
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -223,12 +222,11 @@ fn max_connections_spans_all_listeners() {
     first.call(12, &MetadataRequest::default());
     node.wait_for_log("new clients wait");
     let mut second = RawConnection::connect(&address_in(node.ready_line(), "OUT")).unwrap();
-    second.send(12, &MetadataRequest::default()).unwrap();
-    second.set_read_timeout(Duration::from_millis(100));
-    assert!(second.read_frame().is_err(), "the client waits for a free connection slot");
+    // The response shows whether the request was handled before or after the topic's creation.
+    second.send(12, &metadata_request(["later"])).unwrap();
+    first.create_topic("later");
     drop(first);
-    second.set_read_timeout(TEST_TIMEOUT);
-    assert!(second.read_frame().unwrap().is_some());
+    assert!(second.read_topic_exists(), "the client waits for a free connection slot");
 }
 
 /// Listeners are added node by node, so some nodes temporarily lack one.

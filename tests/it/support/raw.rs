@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klog::wire::api::ApiRequest;
+use klog::wire::api::k03_metadata::{self, MetadataRequest};
+use klog::wire::api::k19_create_topics::{self, CreateTopicsRequest};
 use klog::wire::codec::{Reader, Wire};
 use klog::wire::header::{RequestHeader, encode_request};
 
-use super::wait::TEST_TIMEOUT;
+use super::wait::{TEST_TIMEOUT, until};
 
 /// A connection with read and write timeouts that assigns correlation ids.
 pub struct RawConnection {
@@ -130,6 +132,39 @@ impl RawConnection {
             self.read::<R>(version).unwrap().expect("the node closed the connection");
         assert_eq!(correlation_id, sent);
         response
+    }
+
+    /// Creates a topic with one partition, and waits until the broker's metadata has it.
+    pub fn create_topic(&mut self, name: &str) {
+        let topic = k19_create_topics::RequestTopic {
+            name: name.to_owned(),
+            num_partitions: 1,
+            replication_factor: 1,
+            ..<_>::default()
+        };
+        self.call(4, &CreateTopicsRequest { topics: vec![topic], ..<_>::default() });
+        until("the topic exists", TEST_TIMEOUT, || {
+            let response = self.call(12, &metadata_request([name]));
+            (response.topics[0].error_code == 0).then_some(())
+        });
+    }
+
+    /// Reads the response to a version 12 [`metadata_request`], and returns whether its first topic
+    /// existed when the broker handled the request.
+    pub fn read_topic_exists(&mut self) -> bool {
+        let (_, response) = self.read::<MetadataRequest>(12).unwrap().unwrap();
+        response.topics[0].error_code == 0
+    }
+}
+
+/// Builds a Metadata request that does not create its topics.
+pub fn metadata_request<'a>(names: impl IntoIterator<Item = &'a str>) -> MetadataRequest {
+    let topic =
+        |name: &str| k03_metadata::RequestTopic { name: Some(name.to_owned()), ..<_>::default() };
+    MetadataRequest {
+        topics: Some(names.into_iter().map(topic).collect()),
+        allow_auto_topic_creation: false,
+        ..<_>::default()
     }
 }
 
