@@ -6,6 +6,8 @@ Each worker is started as `COMMAND BROKERS TOPIC`. It reads one command per line
     plain VALUE        produces to partition 0 with retries and without idempotence
     idempotent VALUE   the same with idempotence
     consume            returns the next value as a member of the group TOPIC
+    consume after-reset
+                       the same, but the client may first report that the log was emptied or the member removed
     commit             commits the group's position
 
 Its clients have the client id TOPIC, and stay open until stdin ends.
@@ -120,7 +122,7 @@ def open_clients_work_after_a_reset(worker):
     expect(worker.stored(), acknowledged)
     expected, results = [f'ok {value}' for value in acknowledged], []
     while expected[-1] not in results and len(results) < 2 * len(expected):
-        results.append(worker.run('consume'))
+        results.append(worker.run('consume after-reset'))
     # A member that reads before it has rejoined starts again at the first record.
     expect(results, expected[:max(0, len(results) - len(expected))] + expected)
 

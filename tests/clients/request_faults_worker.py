@@ -39,7 +39,7 @@ def commit():
 for line in sys.stdin:
     command, *values = line.split()
     try:
-        result = produce(producers[command], *values) if values else {'consume': consume, 'commit': commit}[command]()
+        result = produce(producers[command], *values) if command in producers else {'consume': consume, 'commit': commit}[command]()
         print('ok', result or '', flush=True)
     except KafkaException as error:
         print('error', error, flush=True)

@@ -36,13 +36,15 @@ func isResetNotice(err error) bool {
 	return errors.As(err, &loss) && loss.ResetTo == 0 || errors.As(err, &session) && errors.Is(err, kerr.UnknownMemberID)
 }
 
-func next(ctx context.Context, consumer *kgo.Client) (string, error) {
+func next(ctx context.Context, consumer *kgo.Client, isAfterReset bool) (string, error) {
 	for {
 		fetches := consumer.PollRecords(ctx, 1)
 		if records := fetches.Records(); len(records) > 0 {
 			return string(records[0].Value), nil
 		}
-		if err := fetches.Err(); err != nil && !isResetNotice(err) {
+		err := fetches.Err()
+		isExpected := isAfterReset && isResetNotice(err)
+		if err != nil && !isExpected {
 			return "", err
 		}
 	}
@@ -61,7 +63,7 @@ func main() {
 			if consumer == nil {
 				consumer = connect(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(topic), kgo.DisableAutoCommit())
 			}
-			result, err = next(ctx, consumer)
+			result, err = next(ctx, consumer, value == "after-reset")
 		case "commit":
 			err = consumer.CommitUncommittedOffsets(ctx)
 		default:
