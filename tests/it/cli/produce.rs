@@ -3,8 +3,10 @@
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::time::Duration;
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
 
+use klog::wire::api::k03_metadata::MetadataRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -12,6 +14,7 @@ use crate::support::cli::{check, klog, lines, ok};
 use crate::support::http::{get, http_address};
 use crate::support::produce_process::{spawn_producer, wait_for_exit};
 use crate::support::proxy::ProxiedNode;
+use crate::support::raw::{RawConnection, metadata_request};
 use crate::support::sandbox::Sandbox;
 use crate::support::{Node, TEST_TIMEOUT, until};
 
@@ -721,5 +724,52 @@ fn batch_size_shrinks_after_a_rejection() {
         fill_a_topic_with_a_low_limit(&node, &["-z", codec]);
         let counted = metric_value(&node, metric);
         assert!(counted < most, "{codec}: {metric}{counted}");
+    }
+}
+
+/// A busy cluster reports a new topic as unknown for a long time. Here the controller either has
+/// the topic already, or has yet to commit it.
+#[test]
+fn slow_automatic_creation_is_awaited() {
+    const CREATION_TIME: Duration = Duration::from_secs(6);
+    for is_committed in [true, false] {
+        let proxy = ProxiedNode::start();
+        let mut raw = RawConnection::connect(proxy.node.address()).unwrap();
+        let unknown = raw.call(12, &metadata_request(["t"]));
+        if is_committed {
+            raw.create_topic("t");
+        }
+        let first_request = OnceLock::new();
+        proxy.mock_with(move |request: MetadataRequest| {
+            if request.topics?.is_empty() {
+                return None;
+            }
+            let elapsed = first_request.get_or_init(Instant::now).elapsed();
+            (elapsed < CREATION_TIME).then(|| unknown.clone())
+        });
+
+        let mut produce = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        produce.args(["-b", &proxy.address, "produce", "t"]).write_stdin("x\n");
+        produce.assert().success();
+        check(&proxy.node, &["consume", "t", "-e"], "x\n");
+    }
+}
+
+#[test]
+fn impossible_automatic_creation_is_not_awaited() {
+    for setting in ["auto.create.topics.enable=false", "default.replication.factor=3"] {
+        let node = Node::start_with(&["--set", setting]);
+        let mut produce = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        produce.args([
+            "-b",
+            node.address(),
+            "produce",
+            "t",
+            "-X",
+            "default.api.timeout.ms=3600000",
+        ]);
+        let output = produce.write_stdin("x\n").timeout(TEST_TIMEOUT).output().unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(message.contains("did not create it automatically"), "{setting}: {output:?}");
     }
 }

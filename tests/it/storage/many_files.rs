@@ -164,9 +164,7 @@ fn many_partitions_work_alongside_many_clients() {
     let _clients: Vec<_> =
         (0..DESCRIPTORS_MAX / 2).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
     let keyed: String = (0..3000).map(|number| format!("{number}:{number}\n")).collect();
-    // On a busy machine, auto-creating the partitions takes longer than the producer waits for
-    // leaders by default.
-    ok(&node, &["produce", "t", "-K", ":", "-X", "default.api.timeout.ms=60000"], keyed.as_bytes());
+    ok(&node, &["produce", "t", "-K", ":"], keyed.as_bytes());
     let mut read = values(&node);
     read.sort_unstable();
     assert!(read.into_iter().eq(0..3000));

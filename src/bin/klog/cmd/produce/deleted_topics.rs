@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 use klog::client::{Client, ClientError, ErrorCode, NewTopic, RetryStatus};
 use klog::types::TopicName;
 
+use super::auto_create;
 use super::command::CreateSpec;
-use super::writers::{AUTO_CREATE_TIMEOUT, MISSING_TOPIC_BACKOFF};
+use super::writers::MISSING_TOPIC_BACKOFF;
 use crate::output::Output;
 
 /// Much shorter than the time for which the producer keeps the records of a missing topic.
@@ -55,10 +56,9 @@ async fn create(
     spec: Option<&CreateSpec>,
 ) -> Result<(), ClientError> {
     let Some(spec) = spec else {
-        let request = client.refresh_topic(topic, client.config().allow_auto_create);
-        let response = tokio::time::timeout(AUTO_CREATE_TIMEOUT, request).await;
+        let response = auto_create::wait_for_topic(client, topic).await;
         return response
-            .unwrap_or_else(|_| Err(ClientError::UnknownTopic { topic: topic.clone() }))
+            .unwrap_or_else(|| Err(ClientError::UnknownTopic { topic: topic.clone() }))
             .map(drop);
     };
     let new = NewTopic {

@@ -3,6 +3,7 @@
 //! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes,
 //! sends) → DeliveryTracker (counts)`
 
+mod auto_create;
 mod command;
 mod deleted_topics;
 mod encoding;

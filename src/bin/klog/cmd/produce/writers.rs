@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use klog::client::{ClientError, ErrorCode, NewTopic, Producer, TopicInfo, TopicWriter};
 use klog::types::{TopicName, TopicPartition};
 
+use super::auto_create;
 use super::command::CreateSpec;
 use super::options::Options;
 use crate::error::{self, Failure};
@@ -15,8 +16,6 @@ use crate::output::Output;
 use crate::output::report::count_of;
 use crate::session::Session;
 
-/// How long to wait for the cluster to create a topic automatically.
-pub const AUTO_CREATE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a failure to open a topic is cached. Someone may create the topic in the meantime.
 pub const MISSING_TOPIC_BACKOFF: Duration = Duration::from_secs(30);
 /// The minimum time between metadata requests for a missing partition, because every record may
@@ -133,9 +132,7 @@ impl<'a> TopicWriters<'a> {
         }
     }
 
-    /// Opens a topic. A missing one is created by `--create` or automatically by the cluster. A
-    /// cluster with automatic creation disabled only keeps reporting an unknown topic, so that wait
-    /// has a timeout.
+    /// Opens a topic. A missing one is created by `--create` or automatically by the cluster.
     pub fn open(&mut self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
         let found = self.session.block_on(self.session.client.refresh_topic(topic, false));
         self.open_with_metadata(producer, topic, found)
@@ -161,14 +158,13 @@ impl<'a> TopicWriters<'a> {
             return Ok(session.block_on(producer.topic(topic))?);
         }
 
-        let request = session.client.topic(topic, session.client.config().allow_auto_create);
-        match session.block_on(async { tokio::time::timeout(AUTO_CREATE_TIMEOUT, request).await }) {
-            Ok(Err(error)) if !error.is_retriable() => Err(error.into()),
-            Ok(Ok(_)) => {
+        match session.block_on(auto_create::wait_for_topic(&session.client, topic)) {
+            Some(Err(error)) if !error.is_retriable() => Err(error.into()),
+            Some(Ok(_)) => {
                 self.on_created(topic);
                 Ok(session.block_on(producer.topic(topic))?)
             }
-            Ok(Err(_)) | Err(_) => {
+            Some(Err(_)) | None => {
                 let failure = Failure::failed(
                     "unknown_topic",
                     format!("{missing}, and the cluster did not create it automatically"),
