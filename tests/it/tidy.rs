@@ -1,9 +1,12 @@
 //! Checks the source tree: the layering of modules, banned constructs and the length of files.
 
 mod broker;
+mod lexer;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use self::lexer::blank;
 
 /// A file of module X may name `crate::Y` only if X's row lists Y. The modules between `log` and
 /// `txn` do not import each other.
@@ -178,36 +181,6 @@ fn is_test_module(file: &Path) -> bool {
             && declared.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ")
                 == format!("mod {name};")
     })
-}
-
-/// Replaces every character of comments and string literals with a space.
-fn blank(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for line in text.lines() {
-        let mut chars = line.chars().peekable();
-        let mut in_string = false;
-        while let Some(c) = chars.next() {
-            match c {
-                '\\' if in_string => {
-                    chars.next();
-                    out.push_str("  ");
-                }
-                '"' => {
-                    in_string = !in_string;
-                    out.push('"');
-                }
-                _ if in_string => out.push(' '),
-                '\'' if chars.peek() == Some(&'"') => {
-                    chars.next();
-                    out.push_str("' ");
-                }
-                '/' if chars.peek() == Some(&'/') => break,
-                _ => out.push(c),
-            }
-        }
-        out.push('\n');
-    }
-    out
 }
 
 fn rust_files(dir: &Path, out: &mut Vec<PathBuf>) {
