@@ -1,6 +1,7 @@
 //! Checks the source tree: the layering of modules, banned constructs and the length of files.
 
 mod broker;
+mod flags;
 mod lexer;
 
 use std::fs;
@@ -427,44 +428,6 @@ fn tidy_files_are_short_and_have_a_module_comment() {
         let opened = source.text.starts_with("//!") || source.text.starts_with("#!");
         if !opened {
             bad.push(format!("{}: open with `//!`: state the one job of the file", source.path));
-        }
-    }
-    assert_none(bad);
-}
-
-/// The library cannot see the binary's flags, so a renamed flag would leave its messages outdated.
-#[test]
-fn tidy_messages_name_only_existing_flags() {
-    let table = std::process::Command::new(env!("CARGO_BIN_EXE_klog"))
-        .arg("--help-json")
-        .output()
-        .unwrap()
-        .stdout;
-    let mut commands = vec![serde_json::from_slice::<serde_json::Value>(&table).unwrap()];
-    let mut flags = Vec::new();
-    while let Some(command) = commands.pop() {
-        flags.extend(
-            command["flags"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .map(|flag| format!("--{}", flag["name"].as_str().unwrap())),
-        );
-        commands.extend(command["verbs"].as_array().unwrap().iter().cloned());
-    }
-    let mut bad = Vec::new();
-    for source in sources("src/lib") {
-        for (line, (number, _)) in
-            source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"'))
-        {
-            let named = line
-                .split(|c: char| !c.is_alphanumeric() && c != '-')
-                .filter(|word| word.starts_with("--") && !word.ends_with('-'));
-            bad.extend(
-                named
-                    .filter(|word| !flags.iter().any(|flag| flag == word))
-                    .map(|word| format!("{}:{number}: {word}", source.path)),
-            );
         }
     }
     assert_none(bad);
