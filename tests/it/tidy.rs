@@ -1,7 +1,10 @@
 //! Checks the source tree: the layering of modules, banned constructs and the length of files.
 
 mod broker;
+mod cycles;
 mod flags;
+mod folds;
+mod imports;
 mod lexer;
 
 use std::fs;

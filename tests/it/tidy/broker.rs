@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Source, assert_none, sources, split_group};
+use super::imports::{absolute_paths, code_of, cycles};
+use super::{Source, assert_none, sources};
 
 /// Bottom first. A layer may use only those before it.
 const LAYERS: [&str; 12] = [
@@ -32,47 +33,12 @@ fn module_of(source: &Source) -> Vec<&str> {
         .collect()
 }
 
-fn code_of(source: &Source) -> String {
-    source.code.iter().map(|(_, line)| line.trim()).collect::<Vec<_>>().join(" ")
-}
-
-/// The paths at the start of `text`, with `{…}` groups expanded.
-fn expand(text: &str) -> Vec<String> {
-    let text = text.trim_start();
-    let (prefix, rest) = text.split_at(
-        text.find(|c: char| !c.is_alphanumeric() && !"_:*".contains(c)).unwrap_or(text.len()),
-    );
-    match rest.strip_prefix('{') {
-        Some(group) => split_group(group)
-            .into_iter()
-            .flat_map(expand)
-            .map(|path| format!("{prefix}{path}"))
-            .collect(),
-        None if prefix.is_empty() => Vec::new(),
-        None => vec![prefix.to_owned()],
-    }
-}
-
 /// Every `crate::` or `super::` path in `code` that leads into `broker`, relative to `broker`.
 fn imports(module: &[&str], code: &str) -> Vec<Vec<String>> {
-    let starts = regex::Regex::new(r"(?:^|[^\w:])((?:crate|super|self)::)").unwrap();
     let code = code.replace("pub(in crate::broker)", "");
-    let resolve = |path: String| {
-        let mut resolved = [&["broker"], module].concat();
-        for part in path.split("::") {
-            match part {
-                "crate" => resolved.clear(),
-                "super" => _ = resolved.pop(),
-                "self" => (),
-                name => resolved.push(name),
-            }
-        }
-        Some(resolved.strip_prefix(&["broker"])?.iter().map(|part| part.to_string()).collect())
-    };
-    starts
-        .captures_iter(&code)
-        .flat_map(|found| expand(&code[found.get(1).unwrap().start()..]))
-        .filter_map(resolve)
+    absolute_paths(&[&["broker"], module].concat(), &code)
+        .into_iter()
+        .filter_map(|path| Some(path.strip_prefix(&["broker".to_owned()])?.to_vec()))
         .collect()
 }
 
@@ -118,18 +84,7 @@ fn the_modules_of_a_layer_form_no_cycle() {
         edges.extend(targets.filter(|to| *to != from).map(|to| (from.clone(), to)));
     }
     assert!(edges.contains(&("api::dispatch".to_owned(), "api::handlers".to_owned())));
-    // An edge on a cycle always has both a successor and a predecessor.
-    loop {
-        let before = edges.clone();
-        edges.retain(|(from, to)| {
-            before.iter().any(|next| next.0 == *to)
-                && before.iter().any(|previous| previous.1 == *from)
-        });
-        if edges == before {
-            break;
-        }
-    }
-    assert_none(edges.iter().map(|(from, to)| format!("{from} uses {to}")).collect());
+    assert_none(cycles(edges));
 }
 
 /// A method call needs no import, so the import check cannot see these.
