@@ -5,6 +5,7 @@ mod cycles;
 mod flags;
 mod folds;
 mod imports;
+mod json_paths;
 mod lexer;
 
 use std::fs;

@@ -8,6 +8,7 @@ use std::fs::{File, Metadata};
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
 use std::process::ExitCode;
 
 use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
@@ -16,7 +17,7 @@ use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use self::progress::write_stderr;
@@ -339,4 +340,10 @@ pub fn is_stdout_redirected() -> bool {
     !stdout.is_terminal()
         && stream_metadata(&stdout)
             .is_ok_and(|file| file.is_file() || file.file_type().is_char_device())
+}
+
+/// Serializes a path for `#[serde(serialize_with)]`, with U+FFFD for bytes that are not UTF-8.
+/// serde itself rejects such a path, which makes `json!` panic.
+pub fn lossy_path<S: Serializer>(path: &Path, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&path.to_string_lossy())
 }

@@ -3,8 +3,10 @@
 
 mod repair;
 
+use std::ffi::OsStr;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -193,6 +195,23 @@ fn verify_warns_that_a_broker_may_be_writing() {
     let _node = data.start(&[]);
     write_at(&data.file(0, "log"), 100, b"?");
     data.assert_fails("log verify", "a broker is using this directory");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn paths_that_are_not_utf8_are_reported() {
+    let data = DataDir::with_segments();
+    write_at(&data.file(0, "log"), 100, b"?");
+    let moved = data.0.path().join(OsStr::from_bytes(b"caf\xe9"));
+    fs::rename(data.path(""), &moved).unwrap();
+    for words in ["log verify", "log verify --json", "log repair --dry-run --json"] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        let output = command.args(words.split(' ')).arg(&moved).output().unwrap();
+        let expected_code = i32::from(words.contains("verify"));
+        assert_eq!(output.status.code(), Some(expected_code), "{output:?}");
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(printed.contains("caf\u{fffd}/t-0/"), "{words}: {printed}");
+    }
 }
 
 #[test]

@@ -111,6 +111,7 @@ impl Row for VerifiedRow<'_> {
 
 #[derive(Serialize)]
 struct FoundProblem {
+    #[serde(serialize_with = "crate::output::lossy_path")]
     file: PathBuf,
     position: Option<u64>,
     what: String,

@@ -45,6 +45,7 @@ struct CorruptedBatch<'a> {
     topic: &'a str,
     partition: i32,
     offset: i64,
+    #[serde(serialize_with = "crate::output::lossy_path")]
     file: &'a Path,
     position: u64,
 }

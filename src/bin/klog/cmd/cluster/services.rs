@@ -50,6 +50,7 @@ pub struct ServiceRow {
     state: String,
     pid: Option<i32>,
     url: Option<String>,
+    #[serde(serialize_with = "crate::output::lossy_path")]
     log: PathBuf,
 }
 
@@ -71,7 +72,9 @@ pub struct ConnectionDetails {
 
 #[derive(Serialize)]
 struct ClientFiles {
+    #[serde(serialize_with = "crate::output::lossy_path")]
     java: PathBuf,
+    #[serde(serialize_with = "crate::output::lossy_path")]
     librdkafka: PathBuf,
 }
 

@@ -62,7 +62,9 @@ struct NodeRow<'a> {
     replicas: Option<usize>,
     memory: Option<u64>,
     disk: u64,
+    #[serde(serialize_with = "crate::output::lossy_path")]
     data: &'a Path,
+    #[serde(serialize_with = "crate::output::lossy_path")]
     log: &'a Path,
     cut_from: Vec<i32>,
     hidden: bool,

@@ -43,6 +43,7 @@ const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 struct Ready<'a> {
     id: i32,
     address: String,
+    #[serde(serialize_with = "crate::output::lossy_path")]
     data: &'a Path,
     metrics: Option<String>,
     /// The address of each listener after the first, by name.

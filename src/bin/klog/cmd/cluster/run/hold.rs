@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Read as _};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use klog::client::StoreSource;
@@ -30,7 +29,7 @@ struct Details {
     brokers: String,
     directory: String,
     security_protocol: &'static str,
-    ca_file: Option<PathBuf>,
+    ca_file: Option<String>,
     sasl_mechanism: Option<String>,
     username: Option<String>,
     password: Option<String>,
@@ -136,7 +135,7 @@ fn details(home: &Home, state: &ClusterState) -> io::Result<Details> {
     cli_env.insert("XDG_CONFIG_HOME", directory.clone());
 
     let ca_file = match &security.trusted.source {
-        Some(StoreSource::File(path)) => Some(PathBuf::from(path)),
+        Some(StoreSource::File(path)) => Some(path.clone()),
         Some(StoreSource::Text(_)) | None => None,
     };
     Ok(Details {
