@@ -15,6 +15,7 @@ pub mod console;
 pub mod controller;
 mod fault;
 pub mod group;
+mod host;
 #[cfg(feature = "registry")]
 mod http;
 pub mod inspect;

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use crate::broker::api::node::Node;
@@ -19,6 +18,7 @@ use crate::broker::telemetry::notices::Notices;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::controller::{self, ClusterImage, Command, IsrChange};
 use crate::group::{self, Event, GroupError, Groups, Ticket};
+use crate::host::net::TcpStream;
 use crate::log::{EndTxn, TxnProof};
 use crate::replica::Assignment;
 use crate::txn::{self, Transactions, TxnRequest};

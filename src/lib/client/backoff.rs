@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::ClientConfig;
+use crate::host;
 
 /// The largest deviation from the nominal delay, as a fraction of it.
 const JITTER: f64 = 0.2;
@@ -12,7 +13,7 @@ const JITTER: f64 = 0.2;
 /// 20 %, and at most `max`. If `first >= max`, the delay is always exactly `max`. Tests that depend
 /// on the delay rely on this.
 pub(super) fn backoff(first: Duration, max: Duration, attempt: u32) -> Duration {
-    backoff_with(first, max, attempt, fastrand::f64())
+    backoff_with(first, max, attempt, host::random::fraction())
 }
 
 /// Returns `first` doubled `attempt` times, and at most `max`. It has no jitter: use it directly

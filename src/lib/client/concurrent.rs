@@ -5,9 +5,11 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream::{self, StreamExt, TryStreamExt};
+
+use crate::host::Instant;
 
 /// A broker handles the requests of a connection in order, so more would only queue there.
 const CONCURRENCY_MAX: usize = 64;

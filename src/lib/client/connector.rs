@@ -7,12 +7,10 @@
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::libc::{EADDRNOTAVAIL, EAFNOSUPPORT, ECONNREFUSED, ENETUNREACH};
-use nix::sys::socket::{setsockopt, sockopt};
-use tokio::net::TcpStream;
-use tokio::task::JoinSet;
+
 use tokio::time::timeout;
 
 use super::blocking::run_detached;
@@ -22,6 +20,9 @@ use super::{
     Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics,
     backoff, security,
 };
+use crate::host::net::TcpStream;
+use crate::host::{Instant, JoinSet};
+use crate::os::socket::{Keepalive, set_keepalive};
 
 /// How long an attempt runs alone before the next address or broker is tried in parallel (RFC
 /// 8305).
@@ -286,8 +287,13 @@ fn reject_self_connection(stream: TcpStream) -> io::Result<TcpStream> {
 }
 
 fn set_socket_options(stream: &TcpStream, config: &ClientConfig) -> io::Result<()> {
-    setsockopt(stream, sockopt::KeepAlive, &config.keeps_alive)?;
-    crate::os::sys::set_keepalive_idle(stream, KEEPALIVE_IDLE_S)?;
+    let keepalive = Keepalive {
+        is_enabled: config.keeps_alive,
+        idle_s: KEEPALIVE_IDLE_S,
+        interval_s: None,
+        probes_count: None,
+    };
+    set_keepalive(stream, keepalive)?;
     stream.set_nodelay(true)
 }
 
@@ -399,8 +405,8 @@ mod tests {
         // No other test takes ports at this address.
         socket.bind("127.0.7.2:0".parse().expect("an address")).expect("binds");
         let address = socket.local_addr().expect("is bound");
-        let result =
-            reject_self_connection(socket.connect(address).await.expect("connects to itself"));
+        let stream = socket.connect(address).await.expect("connects to itself");
+        let result = reject_self_connection(TcpStream::Real(stream));
         assert_eq!(result.err().map(|error| error.kind()), Some(io::ErrorKind::ConnectionRefused));
         std::net::TcpListener::bind(address).expect("the port is free");
     }
@@ -411,7 +417,8 @@ mod tests {
         let stream =
             TcpStream::connect(listener.local_addr().expect("is bound")).await.expect("connects");
         set_socket_options(&stream, &ClientConfig::default()).expect("is a socket");
-        assert_eq!(nix::sys::socket::getsockopt(&stream, sockopt::KeepAlive), Ok(true));
+        let stream = stream.into_std().expect("is real");
+        assert_eq!(rustix::net::sockopt::socket_keepalive(&stream), Ok(true));
         assert!(rustix::net::sockopt::tcp_keepidle(&stream).is_ok_and(|idle| idle.as_secs() < 240));
     }
 }

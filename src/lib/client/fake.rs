@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::{Client, ClientConfig};
+use crate::host::net::{TcpListener, TcpStream};
 use crate::types::Uuid;
 use crate::wire::api::ApiKey;
 use crate::wire::api::k00_produce::{

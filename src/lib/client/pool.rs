@@ -5,14 +5,13 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
-
-use tokio::task::JoinSet;
+use std::time::Duration;
 
 use super::connector::ATTEMPT_DELAY;
 use super::{
     Boxed, Client, ClientError, ConnectFailure, Connection, Shared, backoff, lock, with_port,
 };
+use crate::host::{Instant, JoinSet};
 use crate::types::{BrokerId, OrderBy as _};
 
 /// Brokers can advertise any number of addresses over time.

@@ -1,8 +1,9 @@
 //! Retries a request with backoff until `default.api.timeout.ms` has elapsed.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::{Client, ClientError, ErrorCode, backoff, concurrent};
+use crate::host::Instant;
 
 /// The first backoff while the previous transaction completes, which takes milliseconds.
 const TRANSACTION_BACKOFF: Duration = Duration::from_millis(10);

@@ -6,11 +6,10 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
-
 use super::ConnectFailure;
 use super::address_map::HostPort;
 use super::blocking::run_detached;
+use crate::host::net::TcpStream;
 
 const VERSION: u8 = 5;
 const NO_AUTHENTICATION: u8 = 0;

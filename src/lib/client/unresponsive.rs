@@ -4,10 +4,11 @@
 //! fails. That also counts, or every retry would go to the same stalled broker.
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::pool::Endpoint;
 use super::{Client, ClientError, lock};
+use crate::host::Instant;
 use crate::types::BrokerId;
 
 /// A request that is cancelled sooner says nothing about its broker.

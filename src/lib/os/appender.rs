@@ -32,6 +32,7 @@ use super::budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
 use super::durable::is_unsupported;
 use super::sys::{self, FileLength};
 use super::{FullLen, LogFile};
+use crate::host;
 
 /// The maximum size of a window, in bytes.
 pub const WINDOW_BYTES_MAX: u64 = 8 << 20;
@@ -330,6 +331,9 @@ impl Appender {
     }
 
     fn append_parts(&mut self, parts: &[&[u8]], reserved: bool) -> io::Result<()> {
+        if !reserved {
+            host::disk::check_space()?;
+        }
         let bytes_len: usize = parts.iter().map(|part| part.len()).sum();
         self.appends = self.appends.saturating_add(1);
         self.unbuffered_appends =
@@ -384,6 +388,7 @@ impl Appender {
         if end <= self.reserved {
             return Ok(());
         }
+        host::disk::check_space()?;
         self.check_length();
         let from = self.reserved.max(self.end);
         let ahead = if self.appends < COLD_APPENDS { 0 } else { self.end.min(RESERVED_BYTES_MAX) };

@@ -10,9 +10,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddr
 use std::task::Poll;
 
 use rustix::net::{AddressFamily, SocketType, sockopt};
-use tokio::net::TcpStream;
 
 use super::sys;
+use crate::host::net::{self, TcpStream};
 use crate::types::OrderBy as _;
 
 /// How many ports the system may offer for port 0 before one that is in use on `[::1]` is accepted.
@@ -81,16 +81,22 @@ pub fn is_ipv6_loopback_in_use(address: SocketAddr) -> bool {
 pub struct Acceptor {
     address: SocketAddr,
     /// The socket that is polled first alternates, so that a busy one cannot starve the other.
-    sockets: Vec<tokio::net::TcpListener>,
+    sockets: Vec<net::TcpListener>,
 }
 
 impl Acceptor {
     /// Registers non-blocking sockets with the current Tokio runtime.
     pub fn new(listener: TcpListener, ipv6_loopback: Option<TcpListener>) -> io::Result<Acceptor> {
         let address = listener.local_addr()?;
-        let sockets =
-            [listener].into_iter().chain(ipv6_loopback).map(tokio::net::TcpListener::from_std);
+        let sockets = [listener].into_iter().chain(ipv6_loopback).map(net::TcpListener::from_std);
         Ok(Acceptor { address, sockets: sockets.collect::<io::Result<_>>()? })
+    }
+
+    /// Listens in a simulation.
+    #[cfg(test)]
+    pub(crate) fn simulated(address: SocketAddr) -> io::Result<Acceptor> {
+        let listener = crate::host::simulated::network::Listener::bind(address)?;
+        Ok(Acceptor { address, sockets: vec![net::TcpListener::Simulated(listener)] })
     }
 
     /// Returns the address of the first socket.
@@ -113,7 +119,7 @@ impl Acceptor {
 
     /// Returns the sockets. Unless a connection has been awaited, the one at [`Acceptor::address`]
     /// is first.
-    pub(crate) fn into_sockets(self) -> Vec<tokio::net::TcpListener> {
+    pub(crate) fn into_sockets(self) -> Vec<net::TcpListener> {
         self.sockets
     }
 }

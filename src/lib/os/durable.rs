@@ -12,6 +12,7 @@ use nix::sys::statvfs::{Statvfs, statvfs};
 use nix::unistd::{AccessFlags, faccessat};
 
 use super::{PAGE_BYTES, sys};
+use crate::host;
 
 /// Replaces the file at `path` atomically and durably. After a crash it has either the old or the
 /// new contents.
@@ -53,6 +54,7 @@ pub fn even_if_full(
 /// Writes a temporary file and renames it, without syncing the directory. After a failure, nothing
 /// has changed.
 pub(super) fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
+    host::disk::check_space()?;
     let mut name = path.as_os_str().to_owned();
     name.push(".tmp");
     let mut file = File::create(&name)?;
@@ -211,7 +213,11 @@ pub struct DiskSpace {
 
 /// Returns the space of the file system that contains `path`.
 pub fn disk_space(path: &Path) -> io::Result<DiskSpace> {
-    Ok(DiskSpace::of(&statvfs(path)?))
+    let mut space = DiskSpace::of(&statvfs(path)?);
+    if host::disk::is_filled() {
+        space.bytes_usable = 0;
+    }
+    Ok(space)
 }
 
 impl DiskSpace {

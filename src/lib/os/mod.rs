@@ -16,6 +16,7 @@ mod memory;
 mod permissions;
 mod preallocate;
 mod sigbus;
+pub(crate) mod socket;
 #[doc(hidden)]
 pub mod sys;
 

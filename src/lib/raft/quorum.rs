@@ -20,6 +20,8 @@ use super::message::{change_of, node_of, raft_id_of};
 use super::store::Store;
 use super::wal::{INITIAL_BASE, StoredState, Wal};
 use super::{Divergence, Message, NotLeader, Output, Progress, QuorumConfig, RaftError, Status};
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::os::Disk;
 use crate::types::{BrokerId, CollectMap as _, limits};
 use reports::Reports;
@@ -642,7 +644,14 @@ impl<D: Disk> Quorum<D> {
     pub fn status(&self) -> Status {
         let raft = &self.node.raft;
         let progress = |(id, progress): (&u64, &raft::Progress)| {
-            let active = self.responded_at.contains_key(id) || *id == raft.id;
+            let has_responded = self.responded_at.contains_key(id);
+            #[cfg(test)]
+            let has_responded = if PlantedBug::HandoverMissed.is_planted() {
+                progress.recent_active
+            } else {
+                has_responded
+            };
+            let active = has_responded || *id == raft.id;
             Some((node_of(*id)?, Progress { matched: progress.matched, active }))
         };
         let leads = raft.state == StateRole::Leader;

@@ -31,6 +31,8 @@ mod groups;
 mod node;
 mod partition;
 mod report;
+mod seeds;
+mod servers;
 mod share;
 mod share_consumers;
 mod simulation;

@@ -37,6 +37,12 @@ pub enum Invariant {
     ShareExclusion,
     /// After a confirmed accept, neither that leader nor a later one delivers the record again.
     ShareAcceptance,
+    /// No node exits unless the manual says so, and nothing panics.
+    NodesStayUp,
+    /// A confirmed change of the metadata lasts.
+    SameMetadata,
+    /// One node's slow or hung disk neither isolates a healthy node nor removes it from an ISR.
+    Containment,
 }
 
 /// The first check that failed in a run.

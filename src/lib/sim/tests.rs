@@ -7,6 +7,7 @@ use std::panic::{UnwindSafe, catch_unwind};
 
 use super::bug::{Bug, PLANTED};
 use super::report::{Invariant, Scenario, Summary};
+use super::seeds::requested_seeds;
 use super::simulation::Simulation;
 use crate::partition::planted::DriverBug;
 
@@ -51,12 +52,7 @@ fn run_world(simulation: impl FnOnce() -> Simulation + UnwindSafe) -> Result<Sum
 }
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("KLOG_SIM_SEEDS") else { return DEFAULT_SEEDS };
-    let number = |text: &str| {
-        text.parse::<u64>().expect("KLOG_SIM_SEEDS is a seed such as 7 or a range such as 5..900")
-    };
-    text.split_once("..")
-        .map_or_else(|| number(&text)..number(&text) + 1, |(from, to)| number(from)..number(to))
+    requested_seeds().unwrap_or(DEFAULT_SEEDS)
 }
 
 #[test]

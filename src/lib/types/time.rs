@@ -3,7 +3,9 @@
 use std::fmt;
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use crate::host::{self, Instant};
 
 /// Monotonic time in milliseconds since the broker started. State machines take it as an argument.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,7 +91,7 @@ impl Clock for SystemClock {
     fn wall(&self) -> WallMs {
         match &self.wall {
             Some(wall) => wall(),
-            None => SystemTime::now().into(),
+            None => host::system_time().into(),
         }
     }
 }

@@ -5,12 +5,12 @@ mod intercept;
 mod internal;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 
 use crate::broker::state::quotas::Quotas;
 use crate::broker::telemetry::notices::CloseReason;
+use crate::host::Instant;
 use crate::wire::api::Api;
 use crate::wire::api::k18_api_versions::ResponseApiKey;
 use crate::wire::codec::Reader;

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
 use crate::access::{QuotaClient, QuotaKey};
 use crate::broker::state::quotas::Quotas;
+use crate::host::Instant;
 use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
 use crate::types::{Clock, SystemClock, Tick};
 use crate::wire::api::Api;

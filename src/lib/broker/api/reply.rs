@@ -1,13 +1,13 @@
 //! How a handler responds to a request, and what the connection does next.
 
 use std::io;
-use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 use tracing::Level;
 
 use crate::broker::telemetry::notices::CloseReason;
 use crate::broker::telemetry::requests::RequestMetrics;
+use crate::host::Instant;
 use crate::os::FileSlice;
 use crate::wire::api::Api;
 use crate::wire::codec::{Reader, Wire};

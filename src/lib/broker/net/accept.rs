@@ -1,18 +1,17 @@
 //! The accept loop of the client listeners, the table of open connections, and the connection
 //! limits.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::os::fd::AsRawFd;
+
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use nix::sys::socket::{Shutdown, setsockopt, shutdown, sockopt};
-use tokio::net::{TcpListener, TcpStream};
+
 use tokio::sync::Notify;
 
 use crate::broker::api::node::Node;
@@ -20,6 +19,9 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::state::listener::Listener;
 use crate::broker::telemetry::notices::{CloseReason, Notice};
 use crate::config::BrokerConfig;
+use crate::host::net::{StoppedListener, TcpListener, TcpStream};
+use crate::host::{self, HashMap};
+use crate::os::socket::Keepalive;
 use crate::os::{self, Acceptor};
 use crate::types::host_identity;
 
@@ -28,8 +30,8 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// The fraction of the process's file descriptors that clients may use. The rest is reserved, so
 /// that a log can always open a new segment.
 const DESCRIPTORS_FOR_CLIENTS: (u64, u64) = (3, 4);
-/// TCP keepalive: the idle time in seconds, the number of probes, and the seconds between them.
-const KEEPALIVE: (u32, u32, u32) = (60, 6, 10);
+const KEEPALIVE: Keepalive =
+    Keepalive { is_enabled: true, idle_s: 60, interval_s: Some(10), probes_count: Some(6) };
 
 /// The sockets of all open client connections.
 #[derive(Default)]
@@ -67,8 +69,7 @@ impl Connections {
     /// has read, and then ends.
     pub fn stop_reading(&self) {
         for (_, stream) in self.open().sockets.values() {
-            // This fails only if the peer has already disconnected.
-            let _ = shutdown(stream.as_raw_fd(), Shutdown::Read);
+            os::socket::shut_down_reading(stream);
         }
     }
 
@@ -140,7 +141,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             let _ = tokio::time::timeout(ACCEPT_BACKOFF, connections.ended.notified()).await;
         }
 
-        let next = tokio::select! {
+        let next = host::select! {
             next = accept_next(&mut listeners) => Some(next),
             () = node.quorum.cut_off_comes_to(true) => None,
         };
@@ -153,7 +154,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             None => {
                 let Ok(closed) = deregister_last(listeners.len(), &mut listeners) else { return };
                 for (socket, ..) in &closed {
-                    let _ = os::stop_listening(socket);
+                    let _ = os::socket::stop_listening(socket);
                 }
                 node.quorum.cut_off_comes_to(false).await;
                 closed
@@ -175,7 +176,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             // Waiting for an optional socket's port would keep the other sockets from being served.
             if !role.is_optional {
                 listen_again(&node, &socket, address).await;
-            } else if let Err(error) = os::listen_again(&socket, address) {
+            } else if let Err(error) = os::socket::listen_again(&socket, address) {
                 tracing::warn!(
                     target: "klog::broker",
                     "cannot listen on {address} again ({error}); the listener now serves only IPv4"
@@ -236,7 +237,7 @@ async fn pace(node: &Node) {
 fn deregister_last(
     count: usize,
     listeners: &mut Listeners,
-) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, SocketRole)>> {
+) -> io::Result<Vec<(StoppedListener, SocketAddr, SocketRole)>> {
     let mut closed = Vec::with_capacity(count);
     for (socket, role) in listeners.split_off(listeners.len() - count) {
         let address = socket.local_addr()?;
@@ -247,8 +248,8 @@ fn deregister_last(
 }
 
 /// Makes a socket listen again at its address.
-async fn listen_again(node: &Node, socket: &std::net::TcpListener, address: SocketAddr) {
-    while let Err(error) = os::listen_again(socket, address) {
+async fn listen_again(node: &Node, socket: &StoppedListener, address: SocketAddr) {
+    while let Err(error) = os::socket::listen_again(socket, address) {
         node.partitions
             .notices()
             .log_once(&Notice::ListenFailed { address, why: error.to_string() });
@@ -268,7 +269,7 @@ fn start_connection(
     // Nagle's algorithm would delay responses until the client's ACK. A failure only costs speed.
     let _ = stream.set_nodelay(true);
     // Without keepalive, a client whose machine has vanished is detected only by the idle timeout.
-    let _ = enable_keepalive(&stream);
+    let _ = os::socket::set_keepalive(&stream, KEEPALIVE);
     let stream = Arc::new(stream);
     let Some(entry) = connections.register(&stream, peer.ip(), &node.settings()) else {
         node.partitions.notices().log_closed(CloseReason::TooManyConnections);
@@ -285,12 +286,4 @@ fn start_connection(
         super::connection::serve(serving, listener, stream, peer, local).await;
         drop(entry);
     });
-}
-
-fn enable_keepalive(stream: &TcpStream) -> nix::Result<()> {
-    let (idle_s, count, interval_s) = KEEPALIVE;
-    os::sys::set_keepalive_idle(stream, idle_s)?;
-    setsockopt(stream, sockopt::TcpKeepInterval, &interval_s)?;
-    setsockopt(stream, sockopt::TcpKeepCount, &count)?;
-    setsockopt(stream, sockopt::KeepAlive, &true)
 }

@@ -25,7 +25,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_rustls::rustls::ServerConnection;
@@ -42,6 +41,8 @@ use crate::broker::state::peers::ConnectionNumber;
 use crate::broker::state::tls::Tls;
 use crate::broker::telemetry::notices::{CloseReason, Notices};
 use crate::client::peer::{FaultGate, UserTimeout};
+use crate::host;
+use crate::host::net::TcpStream;
 use crate::types::{BrokerId, limits};
 
 use idle_timer::{ClientGone, IdleTimer};
@@ -426,7 +427,7 @@ impl Connection {
         work: &mut PendingResponse,
     ) -> Result<Option<Result<ResponseBuffer, Close>>, Disconnect> {
         let mut flush = pin!(self.flush());
-        tokio::select! {
+        host::select! {
             biased;
             flushed = &mut flush => flushed.map(|()| None),
             done = work => flush.await.map(|()| Some(done)),
@@ -645,7 +646,7 @@ impl Connection {
     /// first one must not be ready yet.
     async fn send_pending_until(&mut self, stop: &Notify) -> Result<(), Disconnect> {
         while let Some(Slot::Pending(work)) = self.pending.front_mut() {
-            let responses = tokio::select! {
+            let responses = host::select! {
                 responses = work => responses?,
                 () = stop.notified() => break,
             };

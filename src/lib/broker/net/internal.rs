@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::net::TcpStream;
-use tokio::task::JoinSet;
 use tokio_rustls::rustls::ServerConnection;
 
 use crate::broker::api::node::Node;
 use crate::broker::state::peers::{ConnectionNumber, IncomingPeer};
 use crate::client::peer::{PeerConnectionClass, enable_dead_peer_detection};
+use crate::host::JoinSet;
+use crate::host::net::TcpStream;
 use crate::os::Acceptor;
 
 use super::connection::{self, Caller};

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use tokio::sync::oneshot;
 
+use crate::host;
 use crate::types::host_identity;
 use crate::types::limits::PENDING_CONNECTIONS_MAX;
 
@@ -35,7 +36,7 @@ impl PendingConnections {
 impl PendingConnection {
     /// Runs `work`, or returns `None` if the connection is evicted first.
     pub async fn during<T>(self, work: impl Future<Output = Option<T>>) -> Option<T> {
-        tokio::select! {
+        host::select! {
             biased;
             done = work => done,
             _ = self.0 => None,

@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crate::host;
 use crate::os::sys::uptime;
 use crate::types::{BrokerId, WallMs};
 
@@ -178,7 +179,7 @@ fn agree(one_us: i64, other_us: i64) -> bool {
 /// result, so the highest of several is used.
 fn own_origin_us() -> i64 {
     let read = || {
-        let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time = host::system_time().duration_since(UNIX_EPOCH).unwrap_or_default();
         micros(time) - micros(uptime())
     };
     read().max(read()).max(read())

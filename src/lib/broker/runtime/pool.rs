@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
+use crate::host;
 use crate::os::keep_heaps_small;
 
 use super::supervisor::spawn_blocking_isolated;
@@ -32,7 +33,7 @@ pub fn prepare_workers() -> usize {
 
 /// Returns the number of cores that a node uses.
 pub(crate) fn cores_count() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from).min(CORES_MAX)
+    host::cores_count().min(CORES_MAX)
 }
 
 /// Limits how many jobs of one kind run on blocking threads at a time. Jobs start in arrival order.

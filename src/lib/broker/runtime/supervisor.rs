@@ -17,6 +17,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Notify;
 use tokio::task::{JoinError, JoinHandle};
 
+use crate::host;
 use crate::types::visible;
 
 use super::lock::Poisoned;
@@ -95,7 +96,7 @@ impl Supervisor {
         name: &'static str,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Job<T> {
-        Job(tokio::spawn(self.clone().critical(name, Box::pin(task))))
+        Job(host::spawn(self.clone().critical(name, Box::pin(task))))
     }
 
     /// Starts critical work on a blocking thread.
@@ -116,7 +117,7 @@ pub struct Job<T>(JoinHandle<Option<T>>);
 impl<T: Send + 'static> Job<T> {
     /// Takes a trait object, because tokio's task code is compiled again for each closure type.
     fn blocking(work: Box<dyn FnOnce() -> Option<T> + Send>) -> Job<T> {
-        Job(tokio::task::spawn_blocking(work))
+        Job(host::spawn_blocking(work))
     }
 }
 
@@ -130,7 +131,7 @@ impl<T> Future for Job<T> {
 
 /// Starts an isolated task that ends by itself.
 pub fn spawn_isolated(name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(async move {
+    host::spawn(async move {
         if let Err(panic) = catch(Box::pin(task)).await {
             log_panic(name, &panic);
         }

@@ -5,10 +5,10 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::future::FutureExt as _;
-use tokio::task::JoinSet;
 
 use super::lock::MutexExt as _;
 use super::supervisor::Supervisor;
+use crate::host::JoinSet;
 
 /// The connections and background tasks of one node. Clones share their state.
 #[derive(Clone)]

@@ -21,6 +21,11 @@ impl WorkerWaker {
     /// Starts the thread.
     pub fn start(runtime: tokio::runtime::Handle) -> std::io::Result<WorkerWaker> {
         let (_kept, end) = mpsc::channel();
+        // No task of a simulation blocks.
+        #[cfg(test)]
+        if crate::host::simulated::is_running() {
+            return Ok(WorkerWaker { _kept });
+        }
         let wake = move || {
             while end.recv_timeout(WAKE_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
                 runtime.spawn(async {});

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
 
 use crate::broker::api::authorization::check_not_locked_out;
 use crate::broker::api::node::Node;
@@ -26,6 +25,7 @@ use crate::broker::net::{http, internal};
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::runtime::waker::WorkerWaker;
+use crate::host::{self, JoinSet};
 use crate::log::LogError;
 use crate::os::Acceptor;
 
@@ -176,7 +176,7 @@ impl Server {
             .supervisor()
             .clone()
             .critical("joining the cluster", join(node.clone(), reachable).boxed());
-        tokio::select! {
+        host::select! {
             Some(joined) = joining => joined?,
             reason = server.failed() => return Err(StartError::Failed(reason)),
         }
@@ -251,7 +251,7 @@ impl Server {
     fn spawn(&mut self, name: &'static str, service: BoxFuture<'static, ()>) {
         let supervisor = self.node.tasks.supervisor().clone();
         self.services.spawn(async move {
-            tokio::select! {
+            host::select! {
                 _ = supervisor.clone().critical(name, service) => (),
                 _ = supervisor.failed() => (),
             }
@@ -296,7 +296,7 @@ impl Server {
     ///
     /// This method is cancel safe, so it can be a branch of `tokio::select!`.
     pub async fn failed(&mut self) -> String {
-        tokio::select! {
+        host::select! {
             biased;
             reason = self.node.tasks.supervisor().failed() => reason,
             reason = self.node.quorum.failed() => reason,

@@ -28,6 +28,10 @@ impl Sockets {
     /// Binds all listeners. In `config`, the bound addresses replace `fd:N` and an advertised port
     /// of 0.
     pub async fn bind(config: &mut ServerConfig) -> Result<Sockets, StartError> {
+        #[cfg(test)]
+        if crate::host::simulated::is_running() {
+            return Sockets::bind_simulated(config);
+        }
         let mut binder = Binder::default();
         let mut clients =
             vec![binder.bind_client(&mut config.listen, &mut config.advertise).await?];
@@ -56,6 +60,20 @@ impl Sockets {
             sockets.http = Some(binder.with_ipv6_loopback(bound)?);
         }
         Ok(sockets)
+    }
+    /// A simulated node has one client listener and no HTTP listener.
+    #[cfg(test)]
+    fn bind_simulated(config: &ServerConfig) -> Result<Sockets, StartError> {
+        let bind = |address: &str| {
+            let bound = Acceptor::simulated(address.parse().expect("an IP address and a port"));
+            bound.map_err(|error| StartError::Listen { address: address.to_owned(), error })
+        };
+        let clients = vec![bind(&config.listen)?];
+        let internal = match &config.cluster {
+            Some(cluster) => Some(bind(&cluster.internal_listen)?),
+            None => None,
+        };
+        Ok(Sockets { clients, internal, http: None })
     }
 }
 
@@ -226,7 +244,8 @@ mod tests {
         let address = listener.address();
         let _client = std::net::TcpStream::connect(address).expect("connects");
         let (accepted, _) = listener.accept().await.expect("accepts");
-        let algorithm = getsockopt(&accepted, TcpCongestion).expect("says which");
+        let algorithm =
+            getsockopt(&accepted.into_std().expect("is real"), TcpCongestion).expect("says which");
         assert!(algorithm.as_encoded_bytes().starts_with(b"reno"), "{algorithm:?}");
     }
 }

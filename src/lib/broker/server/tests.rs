@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::*;
+use crate::host::net::TcpStream;
 
 impl Server {
     /// Starts a single node with its data under `dir`.

@@ -32,6 +32,7 @@ use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::config::{BrokerConfig, cordon};
+use crate::host;
 use crate::log::DataFolder;
 use crate::types::{BrokerId, SystemClock, Uuid, limits};
 
@@ -77,7 +78,7 @@ pub fn open(
     peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices())
         .map_err(StartError::Tls)?;
     let mut seed = [0; 8];
-    getrandom::fill(&mut seed).expect("the system always has randomness");
+    host::random::fill(&mut seed);
     let sessions = FetchSessions::new(settings.fetch_sessions_max, u64::from_le_bytes(seed));
     let peers = Arc::new(peers);
     let supervisor = partitions.faults().supervisor();

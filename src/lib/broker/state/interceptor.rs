@@ -1,7 +1,7 @@
 //! The request faults that a node of a local cluster has loaded, and the traces that are attached
 //! to it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -61,7 +61,14 @@ impl Interceptor {
 
     /// Reads the files of the faults again, and returns the ids of the readable ones.
     pub fn load(&self) -> Vec<u64> {
-        let Some(dir) = &self.dir else { return Vec::new() };
+        match &self.dir {
+            Some(dir) => self.load_from(dir),
+            None => Vec::new(),
+        }
+    }
+
+    /// Like [`Interceptor::load`], from any directory.
+    pub fn load_from(&self, dir: &Path) -> Vec<u64> {
         let _loading = self.loading.locked();
         let mut faults = Vec::new();
         for id in store::ids(dir).into_iter().flatten() {

@@ -17,6 +17,7 @@ use crate::broker::runtime::lock::poisoned;
 use crate::broker::storage::partitions::{ReconcileTarget, Topic};
 use crate::config::{BrokerConfig, Layers, Settings, cordon};
 use crate::controller::{Broker, ClusterImage, Resource};
+use crate::host;
 use crate::log::{DataFolder, FolderMeta};
 use crate::replica::ReplicaError;
 use crate::types::files::{DIVERGED_QUORUM, OLD_METADATA, OUTDATED, QUORUM, QUORUM_LOG};
@@ -220,7 +221,7 @@ impl Metadata {
         let is_fenced = |snapshot: &MetadataSnapshot| {
             snapshot.image.broker(id).is_none_or(|broker| broker.fenced)
         };
-        tokio::select! {
+        host::select! {
             response = request => Some(response),
             _ = snapshot.wait_for(is_fenced) => None,
         }
@@ -376,7 +377,7 @@ fn fixed_settings(config: &ServerConfig) -> Settings {
 pub fn random_id() -> Uuid {
     loop {
         let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes).expect("the system always has randomness");
+        host::random::fill(&mut bytes);
         let id = Uuid::from_random(bytes);
         if !id.to_string().starts_with('-') {
             return id;

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{Mutex, Notify};
+
+use crate::host::Instant;
 
 /// Each connection may use this much outside the budget, so heartbeats and offset commits never
 /// wait.

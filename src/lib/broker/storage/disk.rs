@@ -5,6 +5,8 @@ use std::path::Path;
 
 use tokio::sync::watch;
 
+#[cfg(test)]
+use crate::host::simulated::probes::Branch;
 use crate::log::DataFolder;
 use crate::os::{DiskSpace, disk_space, is_unwritable};
 use crate::types::limits;
@@ -101,6 +103,8 @@ impl Disk {
 
 /// Clients only see that their writes fail, so the log has to give the reason.
 fn log_change(data: &Path, before: DiskState, state: DiskState) {
+    #[cfg(test)]
+    Branch::UnhealthyDiskReported.reach();
     let data = data.display();
     let line = match state {
         DiskState::Full => format!(

@@ -1,11 +1,9 @@
 //! Handles storage errors: logs each cause once, and detects disk errors that persist.
 
-use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
 
 use tokio::sync::Notify;
 
@@ -14,6 +12,7 @@ use crate::broker::runtime::peer_clocks::PeerClocks;
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::{FileOperation, LogOperation, Notice, Notices};
+use crate::host::{HashMap, Instant};
 use crate::log::{LogError, partition_of};
 use crate::os::{FileSlice, is_disk_failure};
 use crate::types::{Offset, TopicPartition, limits};

@@ -4,11 +4,11 @@
 //! one fsync.
 
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::supervisor::{Job, Supervisor};
+use crate::host::Instant;
 use crate::types::limits::FLUSHES_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
 

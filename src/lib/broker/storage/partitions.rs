@@ -11,10 +11,9 @@ mod unopened;
 
 pub use startup::{Deletions, IncompleteLogs};
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
-use std::time::Instant;
 
 use tokio::sync::Notify;
 
@@ -26,6 +25,7 @@ use crate::broker::telemetry::notices::{FileOperation, LogOperation, Notices};
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
 use crate::controller::{self, ClusterImage};
+use crate::host::{HashMap, Instant};
 use crate::log::{
     DataFolder, FolderError, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal, Shutdown,
 };
@@ -714,17 +714,17 @@ impl Partitions {
         // Return before the checkpoints are touched: a mere leader change must not wait for them to
         // be written.
         if missing.is_empty() {
-            return (Opened::new(), Ok(()));
+            return (Opened::default(), Ok(()));
         }
 
         let topics = missing.iter().map(|missing| &missing.topic.name);
         if let Err(error) = self.shared.checkpoints.remove_stale_entries(topics, old) {
-            return (Opened::new(), Err(error.into()));
+            return (Opened::default(), Err(error.into()));
         }
 
         let workers = cores_count().min(missing.len());
         let next = AtomicUsize::new(0);
-        let opened = Mutex::new(Opened::new());
+        let opened = Mutex::new(Opened::default());
         let work = || -> Result<(), PartitionsError> {
             let mut outcome = Ok(());
             while let Some(replica) = missing.get(next.fetch_add(1, Ordering::Relaxed)) {

@@ -1,16 +1,16 @@
 //! Recurring events that explain errors seen by clients, and the rate limit on logging them.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{Discriminant, discriminant};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
 
 use tracing::Level;
 
 use crate::controller::{Broker, ClusterImage, Record};
 use crate::group::Expulsion;
+use crate::host::{HashMap, Instant};
 use crate::types::limits::{INCIDENTS_TOLD_MAX, INCIDENTS_TOLD_PERIOD};
 use crate::types::{BrokerId, GroupId, Offset, TopicPartition, TransactionalId, visible};
 

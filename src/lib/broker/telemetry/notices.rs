@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::time::Instant;
 
 use tokio::sync::Notify;
 use tracing::Level;
@@ -12,6 +11,7 @@ use tracing::Level;
 use crate::access::{AclOperation, Requester, ResourceKind};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::client::peer::HandshakeError;
+use crate::host::Instant;
 use crate::log::{DamageReport, FolderError};
 use crate::types::limits::{
     DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, LOG_LINES_QUEUED_MAX,

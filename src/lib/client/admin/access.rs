@@ -7,6 +7,7 @@ use bytes::Bytes;
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
 use crate::access::Mechanism;
 use crate::client::{Effect, Target};
+use crate::host;
 use crate::types::{CollectMap as _, OrderBy as _};
 use crate::wire::api::k48_describe_client_quotas::{DescribeClientQuotasRequest, RequestComponent};
 use crate::wire::api::k49_alter_client_quotas::{
@@ -105,7 +106,7 @@ impl Admin {
                 }
                 CredentialChange::Set(ScramCredential { mechanism, iterations }, password) => {
                     let mut salt = [0; 24];
-                    getrandom::fill(&mut salt).expect("the system always has randomness");
+                    host::random::fill(&mut salt);
                     let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
                     request.upsertions.push(RequestUpsertion {
                         name: user.to_owned(),

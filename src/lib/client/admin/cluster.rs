@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::task::JoinSet;
 
 use super::{Admin, ClientError, parse_partition};
 use crate::client::metadata::address;
 use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Target, Topics};
+use crate::host::JoinSet;
 use crate::types::{BrokerId, OrderBy as _, TopicPartition};
 use crate::wire::api::Api;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;

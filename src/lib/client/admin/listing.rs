@@ -1,10 +1,10 @@
 //! Lists groups or transactions, of which each coordinator knows only its own.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use super::super::{ClientError, PartitionInfo, Target, Topics, concurrently};
 use super::Admin;
+use crate::host::Instant;
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::ApiRequest;
 use crate::wire::error::ErrorCode;

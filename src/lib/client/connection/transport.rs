@@ -16,6 +16,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::client::{ConnectFailure, lock};
+use crate::host;
 use crate::types::limits;
 use crate::wire::api::ApiKey;
 use crate::wire::codec::{Reader, Wire};
@@ -87,13 +88,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Transport<S> {
         let run = async move {
             let Transport { socket, state, .. } = &mut self;
             let (reader, writer) = tokio::io::split(socket);
-            let error = tokio::select! {
+            let error = host::select! {
                 Err(error) = read_responses(reader, state) => error,
                 Err(error) = write_requests(writer, &mut queue, state) => error,
             };
             state.fail(&error);
         };
-        tokio::spawn(run.boxed()).abort_handle()
+        host::spawn(run.boxed()).abort_handle()
     }
 }
 

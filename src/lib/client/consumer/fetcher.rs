@@ -6,10 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::task::JoinSet;
 
 use super::epochs::EpochHistory;
 use super::fetch_session::{FetchParams, FetchSession, SessionRequest};
@@ -24,6 +23,7 @@ use crate::client::metadata::address;
 use crate::client::{
     Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics, backoff, exponential,
 };
+use crate::host::{self, Instant, JoinSet};
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
     Uuid, limits,
@@ -129,7 +129,7 @@ impl Fetcher {
             self.resolve_positions(now);
             let wake_at = self.send_fetches(now).min(refreshed + age_max);
             self.refresh();
-            tokio::select! {
+            host::select! {
                 () = shared.wake_fetcher.notified() => (),
                 Some(result) = self.tasks.join_next() => {
                     if let Ok(result) = result {

@@ -18,7 +18,7 @@ mod state;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::task::AbortHandle;
@@ -35,6 +35,7 @@ use super::{
     Client, ClientError, Cluster, CommittedOffset, ConsumerConfig, ErrorCode, GroupMetadata,
     Isolation, OffsetSpec,
 };
+use crate::host::{self, Instant};
 use crate::types::{
     CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs,
 };
@@ -205,7 +206,7 @@ impl Consumer {
     pub(crate) fn with_isolation(client: &Client, isolation: Isolation) -> Consumer {
         let shared =
             Arc::new(Shared::new(ConsumerConfig { isolation, ..client.config().consumer.clone() }));
-        let fetcher = tokio::spawn(Fetcher::new(client.clone(), Arc::clone(&shared)).run().boxed())
+        let fetcher = host::spawn(Fetcher::new(client.clone(), Arc::clone(&shared)).run().boxed())
             .abort_handle();
         Consumer { client: client.clone(), shared, fetcher, group: None }
     }

@@ -8,9 +8,10 @@
 //! brokers can reach.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::PartitionInfo;
+use crate::host::Instant;
 use crate::types::{BrokerId, TopicPartition};
 
 /// How long the consumer omits its rack after a follower has failed.

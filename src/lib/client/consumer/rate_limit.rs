@@ -1,6 +1,8 @@
 //! Slows down a request loop that makes no progress.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use crate::host::Instant;
 
 /// The number of consecutive fast rounds that are allowed. A member needs three or four to join a
 /// group.

@@ -1,11 +1,12 @@
 //! Resolves a [`Position`] to an offset, from the group's committed offsets or with ListOffsets.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use super::Position;
 use super::state::Shared;
 use crate::client::{Admin, Client, ClientError, Isolation, OffsetReset, OffsetSpec};
+use crate::host;
 use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicPartition, WallMs};
 
 /// An offset and, if it was committed with one, the epoch of the preceding record.
@@ -118,5 +119,5 @@ async fn list(
 }
 
 pub(super) fn before_now(age: Duration) -> WallMs {
-    SystemTime::now().checked_sub(age).unwrap_or(UNIX_EPOCH).into()
+    host::system_time().checked_sub(age).unwrap_or(UNIX_EPOCH).into()
 }

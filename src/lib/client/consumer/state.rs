@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::Notify;
 
@@ -14,6 +14,7 @@ use super::fetch_session::FetchParams;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, FailedAttempt, lock};
+use crate::host::Instant;
 use crate::types::{
     CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits,
 };

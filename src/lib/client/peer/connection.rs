@@ -1,9 +1,8 @@
 //! An authenticated connection to another node. Requests are pipelined, and matched to responses by
 //! correlation id.
 
-use std::collections::HashMap;
 use std::io;
-use std::os::fd::{AsFd as _, OwnedFd};
+
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,8 +10,6 @@ use std::time::Duration;
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures_util::FutureExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf};
-use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -21,8 +18,10 @@ use tokio_rustls::client::TlsStream;
 use super::fault::FaultGate;
 use super::handshake::{HandshakeConfig, dial};
 use super::progress::{Progress, Sample};
-use super::socket::{self, UserTimeout, enable_dead_peer_detection};
+use super::socket::{UserTimeout, enable_dead_peer_detection};
 use super::{PeerConnectionClass, PeerError};
+use crate::host::net::{OwnedDescriptor, OwnedReadHalf, Socket as _, TcpStream};
+use crate::host::{self, HashMap};
 use crate::types::{BrokerId, limits};
 use crate::wire::api::{ApiKey, ApiRequest};
 use crate::wire::codec::{DecodeError, Reader, Wire};
@@ -68,7 +67,7 @@ struct OpenState {
     progress: Progress,
     /// A second descriptor for setting options, because the tasks own the socket. `None` if the
     /// process had none to spare.
-    socket: Option<OwnedFd>,
+    socket: Option<OwnedDescriptor>,
     user_timeout: UserTimeout,
 }
 
@@ -179,7 +178,8 @@ impl Shared {
 
     fn reset_on_close(&self) {
         if let Some(OpenState { socket: Some(socket), .. }) = &*self.open() {
-            socket::reset_on_close(socket);
+            // If this fails, the peer rejects the late requests that could do harm.
+            let _ = crate::os::socket::reset_on_close(socket);
         }
     }
 
@@ -212,7 +212,7 @@ impl OpenState {
     fn of(stream: &TcpStream) -> OpenState {
         // If this fails, a broken link is only detected later.
         let _ = enable_dead_peer_detection(stream);
-        OpenState { socket: stream.as_fd().try_clone_to_owned().ok(), ..OpenState::default() }
+        OpenState { socket: stream.duplicate().ok(), ..OpenState::default() }
     }
 
     fn update_user_timeout(&mut self) {
@@ -270,10 +270,10 @@ impl PeerConnection {
         });
         let (outgoing, queue) = mpsc::channel(limits::PEER_MESSAGES_QUEUED_MAX);
         let writer =
-            tokio::spawn(write_requests(writing, queue, gate.clone(), shared.clone()).boxed())
+            host::spawn(write_requests(writing, queue, gate.clone(), shared.clone()).boxed())
                 .abort_handle();
         let reader =
-            tokio::spawn(read_responses(reading, gate, shared.clone()).boxed()).abort_handle();
+            host::spawn(read_responses(reading, gate, shared.clone()).boxed()).abort_handle();
         PeerConnection {
             peer,
             protocol_version: 0,
@@ -297,7 +297,7 @@ impl PeerConnection {
         let tasks = self.tasks.clone();
         let mut ended = self.ended.clone();
         let watchdog = async move {
-            tokio::select! {
+            host::select! {
                 () = ended.wait_for(|ended| *ended).map(drop) => (),
                 () = shared.stalled(timeout) => {
                     shared.reset_on_close();
@@ -311,7 +311,7 @@ impl PeerConnection {
                 on_stall();
             }
         };
-        tokio::spawn(watchdog.boxed());
+        host::spawn(watchdog.boxed());
     }
 
     /// Returns the age of the oldest request that was sent, has no response, and whose caller has

@@ -30,10 +30,11 @@ use bytes::Bytes;
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 use super::{HandshakeError, PeerConnectionClass, PeerError};
 use crate::client::connector::connect_tcp;
+use crate::host;
+use crate::host::net::TcpStream;
 use crate::types::{BrokerId, Uuid, WallMs, limits};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer, message};
 
@@ -307,7 +308,7 @@ pub(crate) async fn accept(
         nonce: nonce(),
         version_min: *VERSIONS.start(),
         version_max: *VERSIONS.end(),
-        time_ms: WallMs::from(std::time::SystemTime::now()).0,
+        time_ms: WallMs::from(host::system_time()).0,
     });
     send(stream, &challenge).await?;
 
@@ -374,7 +375,7 @@ fn check_cluster(ours: Uuid, theirs: Uuid) -> Result<(), HandshakeError> {
 
 fn nonce() -> Bytes {
     let mut nonce = [0; NONCE_LEN];
-    getrandom::fill(&mut nonce).expect("the system always has randomness");
+    host::random::fill(&mut nonce);
     Bytes::copy_from_slice(&nonce)
 }
 
@@ -411,8 +412,8 @@ async fn receive(stream: &mut dyn Transport) -> Result<Bytes, PeerError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::host::net::TcpListener;
     use std::time::Duration;
-    use tokio::net::TcpListener;
 
     fn id(number: i32) -> BrokerId {
         BrokerId::new(number).expect("not negative")

@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, RwLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 
 use super::compressor::{CompressionJob, POOLED_BYTES_MIN};
 use super::{NewRecord, PushError, RecordMetadata};
 use crate::client::{ClientError, Cluster, Codec, ProducerConfig, TopicInfo, lock};
+use crate::host::{self, Instant};
 use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs, limits};
 use crate::wire::records::{BatchBuilder, BatchOptions, Compression};
 
@@ -167,7 +168,7 @@ impl CachedClock {
     #[inline]
     fn read(&mut self) -> i64 {
         if self.uses_left == 0 {
-            self.ms = WallMs::from(SystemTime::now()).0;
+            self.ms = WallMs::from(host::system_time()).0;
             self.uses_left = CachedClock::USES;
         }
         self.uses_left -= 1;

@@ -1,12 +1,11 @@
 //! A sealed batch, which can be restamped, split and completed.
 
-use std::time::Instant;
-
 use bytes::Bytes;
 
 use super::accumulator::{Accumulator, OpenBatch, Waiter};
 use super::{DeliveryReport, NewRecord, RecordMetadata};
 use crate::client::ClientError;
+use crate::host::Instant;
 use crate::types::{Sequence, TopicPartition, WallMs, limits};
 use crate::wire::records::{
     Attributes, BatchBuilder, BatchMut, BatchOptions, BatchView, Header, ProducerStamp,

@@ -29,6 +29,7 @@ use tokio::sync::oneshot;
 
 use super::error::partitions_text;
 use super::{Acks, Client, ClientError, CommittedOffset, ConfigResource, GroupMetadata, lock};
+use crate::host;
 use crate::types::{
     BrokerId, Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs,
 };
@@ -279,7 +280,7 @@ impl Producer {
             transactions.clone(),
         );
         sender.after_failure = after_failure;
-        tokio::spawn(sender.run().boxed());
+        host::spawn(sender.run().boxed());
         Producer { client: client.clone(), accumulator, transactions }
     }
 
@@ -660,7 +661,11 @@ fn request_send(accumulator: &Accumulator) {
 }
 
 fn seed() -> u64 {
-    getrandom::u64().unwrap_or(0x9e37_79b9_7f4a_7c15)
+    let mut seed = [0; 8];
+    match host::random::try_fill(&mut seed) {
+        Ok(()) => u64::from_le_bytes(seed),
+        Err(_) => 0x9e37_79b9_7f4a_7c15,
+    }
 }
 
 impl RecordMetadata {

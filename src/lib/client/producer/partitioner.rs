@@ -1,9 +1,10 @@
 //! Chooses a partition for records that specify none, with hash functions compatible with Kafka's
 //! and librdkafka's.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::config::Partitioner;
+use crate::host::Instant;
 use crate::types::PartitionIndex;
 
 /// A slow writer never fills a batch. Like the Java producer, it switches partitions after this

@@ -12,11 +12,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Instant;
 
 use super::accumulator::PartitionQueue;
 use super::batch::{Batch, Identity};
 use crate::client::{ClientError, lock};
+use crate::host::Instant;
 use crate::types::{BrokerId, Sequence, TopicId};
 
 #[derive(Debug)]

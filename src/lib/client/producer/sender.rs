@@ -6,10 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt;
-use tokio::task::JoinSet;
 
 use super::DeliveryReport;
 use super::accumulator::{Accumulator, Head};
@@ -20,6 +19,7 @@ use crate::client::connection::Connection;
 use crate::client::{
     Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, backoff, lock,
 };
+use crate::host::{self, Instant, JoinSet};
 use crate::types::{BrokerId, Sequence, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION,
@@ -234,7 +234,7 @@ impl Sender {
                 wait_until(next_scan).await;
                 accumulator.opened.notified().await;
             };
-            tokio::select! {
+            host::select! {
                 () = batch_opened => (),
                 () = accumulator.wake.notified() => self.is_urgent = true,
                 Some(result) = self.tasks.join_next() => {

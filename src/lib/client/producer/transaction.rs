@@ -21,6 +21,7 @@ use crate::client::{
     Client, ClientError, CommittedOffset, ConnectionClass, CoordinatorKey, GroupMetadata, Target,
     lock,
 };
+use crate::host;
 use crate::types::{LeaderEpoch, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::api::k24_add_partitions_to_txn::{
@@ -234,7 +235,7 @@ impl Transactions {
 
         self.state().is_registered = true;
         let adding = self.send(ADD_PARTITIONS_OF_CLIENTS_MAX, &request, add_partitions_error);
-        let added = tokio::select! {
+        let added = host::select! {
             biased;
             () = self.wait_until(|state| state.abort_error.is_some()) => None,
             added = adding => Some(added),
@@ -456,7 +457,7 @@ impl Transactions {
             self.check_code(&key, offsets_error(&response))
         };
 
-        let result = tokio::select! {
+        let result = host::select! {
             biased;
             () = self.wait_until(|state| state.ended_count != ended_count) => {
                 return Err(ClientError::Closed("transaction"));

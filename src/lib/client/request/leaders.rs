@@ -1,12 +1,11 @@
 //! Splits a request among the leaders of its partitions, and retries the partitions that fail.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
-
-use tokio::task::JoinSet;
+use std::time::Duration;
 
 use super::{Effect, Target};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics, backoff};
+use crate::host::{Instant, JoinSet};
 use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, TopicPartition};
 use crate::wire::api::ApiRequest;
 

@@ -22,6 +22,7 @@ pub(crate) use token::CredentialProvider;
 
 use super::{AuthFailure, Boxed, ClientError, Connection, LoginMechanism, SecurityConfig};
 use crate::access::{ClientExchange, Mechanism, SaslMechanism};
+use crate::host;
 use crate::wire::api::k17_sasl_handshake::SaslHandshakeRequest;
 use crate::wire::api::k36_sasl_authenticate::SaslAuthenticateRequest;
 use crate::wire::error::ErrorCode;
@@ -257,7 +258,7 @@ impl SaslExchange<'_> {
     /// Runs the SCRAM exchange (RFC 5802).
     async fn scram(&mut self, mechanism: Mechanism, password: &str) -> Result<(), ClientError> {
         let mut nonce = [0; 24];
-        getrandom::fill(&mut nonce).expect("the system always has randomness");
+        host::random::fill(&mut nonce);
         let extension = if self.config.is_delegated { ",tokenauth=true" } else { "" };
         let (exchange, client_first) = ClientExchange::begin(
             mechanism,

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
@@ -21,6 +20,7 @@ use x509_parser::prelude::{GeneralName, X509Certificate};
 
 use super::trust::{self, SignatureResult, TrustedCertificates};
 use super::{SecurityConfig, invalid_input};
+use crate::host::net::TcpStream;
 
 /// Performs the TLS handshake with the broker at `address` (`host:port`).
 pub async fn connect_tls(

@@ -78,7 +78,7 @@ fn rename_uniquely(dir: &Path, suffix: &str) -> Result<PathBuf, LogError> {
 /// stay within 255 bytes.
 pub(super) fn unique_sibling(dir: &Path, suffix: &str) -> io::Result<PathBuf> {
     let mut random = [0; 16];
-    getrandom::fill(&mut random).map_err(io::Error::other)?;
+    crate::host::random::try_fill(&mut random).map_err(io::Error::other)?;
     let unique: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
     let mut name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
     name.truncate(255 - ".-".len() - unique.len() - suffix.len());

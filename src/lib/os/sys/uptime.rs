@@ -12,6 +12,10 @@ const CLOCK: libc::clockid_t = libc::CLOCK_MONOTONIC;
 
 /// Returns the time since the machine started. Setting the system's time does not change it.
 pub(crate) fn uptime() -> Duration {
+    #[cfg(test)]
+    if crate::host::simulated::is_running() {
+        return crate::host::simulated::elapsed();
+    }
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: the call writes one `timespec`, and `time` is one.
     let result = unsafe { libc::clock_gettime(CLOCK, &raw mut time) };

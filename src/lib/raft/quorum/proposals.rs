@@ -10,6 +10,8 @@ use raft::eraftpb::ConfChangeType;
 use super::super::message::{WireChange, encode};
 use super::super::{MembershipChange, MembershipChangeError, NotLeader, Proposed};
 use super::{Quorum, kind_to_wire, to_conf_change};
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::os::Disk;
 use crate::types::BrokerId;
 
@@ -61,6 +63,10 @@ impl<D: Disk> Quorum<D> {
         basis: EntryBasis,
         entry: Vec<u8>,
     ) -> Result<Proposed, ProposeError> {
+        #[cfg(test)]
+        if PlantedBug::UnfencedProposal.is_planted() {
+            return self.propose(entry).map_err(|_| ProposeError::NotLeader);
+        }
         if self.check_is_leader().is_err() || self.node.raft.term != basis.term {
             return Err(ProposeError::NotLeader);
         }

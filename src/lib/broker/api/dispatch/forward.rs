@@ -21,6 +21,7 @@ use crate::broker::api::context::Context;
 use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::state::metadata::random_id;
 use crate::client::peer::PeerConnectionClass;
+use crate::host;
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k30002_forward::{
     ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER,
@@ -107,7 +108,7 @@ async fn send_to_controller(
         } else if let Some(leader) = role.leader.filter(|leader| *leader != node.id()) {
             let parts = authorize::split_by_permission(&cx, responder, &frame)?;
             let Some(allowed) = parts.allowed else { return handle_locally(&cx, frame).await };
-            let forwarded = tokio::select! {
+            let forwarded = host::select! {
                 forwarded = forward_to(&cx, leader, &allowed) => forwarded,
                 // The old controller may be paused or isolated. Retry with the next one.
                 _ = node.quorum.roles.changed_from(role) => None,
@@ -127,7 +128,7 @@ async fn send_to_controller(
             // The local handler finds no controller, and builds the error response for its API.
             return handle_locally(&cx, frame).await;
         }
-        tokio::select! {
+        host::select! {
             _ = node.quorum.roles.changed_from(role) => (),
             () = tokio::time::sleep(RETRY_BACKOFF) => (),
         }

@@ -2,7 +2,6 @@
 //! See `fault/README.md`.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 
@@ -18,6 +17,7 @@ use crate::fault::store::StoredFault;
 use crate::fault::{
     Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, Target, Walk, layout_of,
 };
+use crate::host::Instant;
 use crate::share::SessionKey;
 use crate::types::Uuid;
 use crate::wire::api::Api;

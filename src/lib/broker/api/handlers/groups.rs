@@ -12,6 +12,7 @@ use crate::group::{
     CommitOffsets, Committed, Event, Generation, GroupError, InstanceId, MemberId, MemberRef,
     OffsetToCommit, Reply, Ticket,
 };
+use crate::host;
 use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition, WallMs};
 use crate::wire::error::ErrorCode;
 
@@ -112,7 +113,7 @@ pub fn commit_event<P>(
 /// Returns a random UUID in its textual form.
 pub fn random_uuid() -> Arc<str> {
     let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the system always has randomness");
+    host::random::fill(&mut bytes);
     let n = u128::from_be_bytes(crate::types::Uuid::from_random(bytes).to_bytes());
     let part = |shift: u32, bits: u32| (n >> shift) & ((1 << bits) - 1);
     format!(

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 
@@ -17,6 +16,7 @@ use crate::broker::drivers::txn::{InTxn, producer_error_code};
 use crate::broker::storage::partition::{Partition, WriteError, Written};
 use crate::broker::storage::partitions::Topic;
 use crate::broker::to_wire;
+use crate::host::Instant;
 use crate::log::{AppendError, InvalidBatch, Log, ValidBatch, ValidateRules, validate_within};
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};

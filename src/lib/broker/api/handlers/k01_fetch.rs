@@ -26,6 +26,7 @@ use crate::broker::storage::replication::ParkedFetch;
 use crate::broker::storage::watch::{Waiter, Watch};
 use crate::broker::to_wire;
 use crate::fault::InjectedErrors;
+use crate::host;
 use crate::log::{ReadError, ReadFrom};
 use crate::os::{DESCRIPTORS, FileSlice, SENDFILE_BYTES_MIN, Uncached};
 use crate::partition::{CompactionReport, LeaderCompaction};
@@ -669,7 +670,7 @@ impl Fetch {
 
             // Release its open files during the wait.
             drop(attempt);
-            tokio::select! {
+            host::select! {
                 () = waiter.woken() => was_woken = true,
                 () = &mut timer => (),
             }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::access::AclOperation;
@@ -13,6 +12,7 @@ use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
 use crate::controller::{ClusterImage, Topic};
+use crate::host::JoinSet;
 use crate::types::{BrokerId, TopicId, TopicName, Uuid};
 use crate::wire::api::k03_metadata::{
     MetadataRequest, MetadataResponse, RequestTopic, ResponseBroker, ResponsePartition,

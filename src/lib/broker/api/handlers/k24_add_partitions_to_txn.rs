@@ -1,13 +1,12 @@
 //! Key 24, AddPartitionsToTxn: adds partitions to a transaction. From version 4, brokers use it to
 //! add or verify partitions for several transactions at once.
 
-use tokio::task::JoinSet;
-
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::drivers::txn::{InTxn, partitions_of, producer_of};
 use crate::broker::to_wire;
+use crate::host::JoinSet;
 use crate::txn::{Protocol, TxnRequest, TxnResponse};
 use crate::types::{OrderBy as _, TopicName, TopicPartition, limits};
 use crate::wire::api::k24_add_partitions_to_txn::{

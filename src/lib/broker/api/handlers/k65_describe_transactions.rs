@@ -1,11 +1,12 @@
 //! Key 65, DescribeTransactions: the state of transactions (KIP-664).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
+use crate::host::Instant;
 use crate::txn::{Transactions, Txn};
 use crate::types::TopicPartition;
 use crate::wire::api::k65_describe_transactions::{

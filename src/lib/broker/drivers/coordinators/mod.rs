@@ -27,6 +27,7 @@ use crate::broker::state::metadata::Metadata;
 use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partition::Partition;
 use crate::broker::storage::partitions::Partitions;
+use crate::host;
 use crate::types::{Clock as _, SystemClock, Tick, limits};
 
 pub use coordinator::{Coordinator, State};
@@ -230,7 +231,7 @@ impl<S: CoordinatorService> Coordinators<S> {
             .partitions
             .moved(S::TOPIC)
             .expect("it is a topic that has coordinators");
-        tokio::select! {
+        host::select! {
             _ = tokio::time::timeout(sleep, self.wake.notified()) => (),
             () = moved.notified() => {
                 self.retire_stale();

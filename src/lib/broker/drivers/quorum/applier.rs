@@ -4,7 +4,7 @@
 //! publishes the image. Entries that are queued together are published together.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +18,10 @@ use crate::broker::state::quotas::Quotas;
 use crate::broker::storage::partitions::{Deletions, IncompleteLogs, Partitions};
 use crate::broker::telemetry::changes::MetadataChanges;
 use crate::controller::{ClusterImage, Record, RecordError, stale_entry};
+use crate::host;
+#[cfg(test)]
+use crate::host::simulated::probes::Branch;
+use crate::host::thread::{Receiver, Sender};
 use crate::types::{SystemClock, Uuid, limits};
 
 use super::roles::SequencedRole;
@@ -142,32 +146,37 @@ impl Applier {
     }
 
     /// Runs until it receives [`ApplierCommand::Stop`].
-    pub fn run(mut self, queue: &Receiver<ApplierCommand>) -> Result<(), ApplyError> {
+    pub async fn run(mut self, mut queue: Receiver<ApplierCommand>) -> Result<(), ApplyError> {
         loop {
-            let first = match self.next(queue) {
-                Ok(first) => first,
+            self.publisher.partitions.watchdog().set_idle();
+            let retry_after = self.needs_retry.then_some(RETRY_BACKOFF);
+            let mut next = match queue.recv(retry_after).await {
+                Ok(first) => Some(first),
                 Err(RecvTimeoutError::Timeout) => {
+                    #[cfg(test)]
+                    Branch::ReconciliationRetried.reach();
                     self.reconcile();
                     continue;
                 }
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
             };
-            let more =
-                std::iter::from_fn(|| queue.try_recv().ok()).take(limits::QUORUM_REQUESTS_MAX);
-            for command in std::iter::once(first).chain(more) {
+
+            let mut left = limits::QUORUM_REQUESTS_MAX;
+            while let Some(command) = next {
                 if matches!(command, ApplierCommand::Stop) {
                     return Ok(());
                 }
                 self.publisher.partitions.watchdog().step();
                 self.handle(command)?;
+                next = if left > 0 { queue.try_recv().ok() } else { None };
+                left = left.saturating_sub(1);
+            }
+
+            if self.index != self.published_index {
+                host::disk::wait().await;
             }
             self.publish();
         }
-    }
-
-    fn next(&self, queue: &Receiver<ApplierCommand>) -> Result<ApplierCommand, RecvTimeoutError> {
-        self.publisher.partitions.watchdog().set_idle();
-        if self.needs_retry { queue.recv_timeout(RETRY_BACKOFF) } else { Ok(queue.recv()?) }
     }
 
     /// A committed change cannot be rejected. A partition that fails to open stays offline and is
@@ -182,6 +191,8 @@ impl Applier {
                 self.image = ClusterImage::default();
                 self.apply(index, state, None)?;
                 if self.opened {
+                    #[cfg(test)]
+                    Branch::SnapshotInstalled.reach();
                     self.publisher
                         .partitions
                         .quarantine_unknown_topics(&self.image, &self.publisher.clock);

@@ -20,6 +20,7 @@ use crate::controller::{
     IsrChange, IsrChangeResult, LogCondition, NewTopic, Registration, Reply, SaltedPassword,
     check_size,
 };
+use crate::host;
 use crate::types::{
     BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId,
 };
@@ -234,7 +235,7 @@ impl ControllerClient {
                     None => Err(ControlError::NotController),
                 }
             };
-            let result = tokio::select! {
+            let result = host::select! {
                 result = attempt => result,
                 // The old controller may be paused or isolated, and never respond.
                 _ = self.quorum.roles.changed_from(role) => Err(ControlError::Lost),
@@ -251,7 +252,7 @@ impl ControllerClient {
             if is_in_doubt || Instant::now() >= deadline {
                 return Err(error);
             }
-            tokio::select! {
+            host::select! {
                 _ = self.quorum.roles.changed_from(role) => (),
                 () = tokio::time::sleep(RETRY_BACKOFF) => (),
             }

@@ -21,6 +21,9 @@ use crate::controller::{
     Annotation, BrokerRef, ClusterImage, Command, ControllerError, Decision, DecisionContext,
     InternalCommand, Leases, Record, Reply, decide, decide_with_contacts, first_records,
 };
+use crate::host;
+#[cfg(test)]
+use crate::host::simulated::probes::Branch;
 use crate::log::DataFolder;
 use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
 use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
@@ -213,7 +216,7 @@ impl Controller {
                 reject(request);
             }
 
-            tokio::select! {
+            host::select! {
                 _ = self.quorum.roles.changed_from(role) => (),
                 // This node may have become the leader since `role` was read, and the sender may
                 // have seen that. Check the role again before rejecting the request.
@@ -286,7 +289,7 @@ impl Term<'_> {
 
             let roles = &self.controller.quorum.roles;
             let mut batch = Vec::new();
-            tokio::select! {
+            host::select! {
                 _ = roles.changed_from(self.role) => return Some(()),
                 changed = reachability.changed() => changed.ok()?,
                 // React at once: growing from one voter to three passes through two, when any
@@ -588,6 +591,7 @@ impl Term<'_> {
             }
 
             let (records, replies) = self.decide(&batch, &before);
+            host::long_computation().await;
             for (pending, reply) in batch.iter().zip(&replies) {
                 self.log_rejected_auto_creation(&pending.command, reply);
             }
@@ -617,12 +621,16 @@ impl Term<'_> {
                 // Raft appended an entry of its own. Decide again after it, because a broker
                 // epoch is the index of its registration.
                 Ok(Err(ProposeError::Behind { last_index })) => {
+                    #[cfg(test)]
+                    Branch::ProposalBehind.reach();
                     self.await_applied(last_index, requests).await;
                     continue;
                 }
                 // The role is about to change, or a leadership transfer is in progress. If the
                 // transfer fails, this node continues.
                 Ok(Err(ProposeError::NotLeader)) => {
+                    #[cfg(test)]
+                    Branch::ProposalAfterTermEnded.reach();
                     let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
                     let role_change = self.controller.quorum.roles.changed_from(self.role);
                     if tokio::time::timeout(backoff, role_change).await.is_err() {
@@ -641,6 +649,8 @@ impl Term<'_> {
             // The entry at `index` is this proposal only if the role has not changed. Both events
             // may have happened before this task woke.
             if controller.quorum.roles.role() != self.role {
+                #[cfg(test)]
+                Branch::ProposalInDoubt.reach();
                 reject_batch(batch, || ControlError::Lost);
                 return;
             }
@@ -663,7 +673,7 @@ impl Term<'_> {
     async fn await_applied(&mut self, index: u64, requests: &mut RequestQueue) {
         let controller = self.controller;
         let mut snapshot = controller.metadata.watch();
-        tokio::select! {
+        host::select! {
             _ = snapshot.wait_for(|snapshot| snapshot.index >= index) => (),
             _ = controller.quorum.roles.changed_from(self.role) => (),
             never = self.serve_heartbeats_while_applying(requests, index) => match never {},
@@ -702,6 +712,8 @@ impl Term<'_> {
                         if heartbeat.intent == Intent::Serve && serves(heartbeat.life) =>
                     {
                         self.leases.renew(self.now(), heartbeat.life);
+                        #[cfg(test)]
+                        Branch::HeartbeatWhileApplying.reach();
                         let _ = reply.send(Ok(HeartbeatReply::Known { fenced: false, index }));
                     }
                     later => requests.early.push_back(later),

@@ -8,10 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{
-    Receiver, RecvTimeoutError, SendError, Sender, SyncSender, TrySendError, sync_channel,
-};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::{RecvTimeoutError, SendError, TrySendError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -19,6 +17,10 @@ use tokio::sync::oneshot;
 use crate::broker::state::peers::{Peers, Reachability};
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::SilentBroker;
+#[cfg(test)]
+use crate::host::simulated::probes::{Branch, PlantedBug};
+use crate::host::thread::{BoundedSender, Receiver, Sender, bounded_queue};
+use crate::host::{self, Instant};
 use crate::os::FolderDisk;
 use crate::raft::{
     ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message,
@@ -87,7 +89,7 @@ pub enum DriverError {
 
 /// The sender of commands to the driver thread.
 #[derive(Clone)]
-pub struct DriverInbox(SyncSender<DriverCommand>);
+pub struct DriverInbox(BoundedSender<DriverCommand>);
 
 /// The receiving end of a [`DriverInbox`].
 pub type DriverQueue = Receiver<DriverCommand>;
@@ -98,7 +100,7 @@ pub struct Unavailable;
 
 impl DriverInbox {
     pub fn new() -> (DriverInbox, DriverQueue) {
-        let (sender, receiver) = sync_channel(limits::QUORUM_REQUESTS_MAX);
+        let (sender, receiver) = bounded_queue(limits::QUORUM_REQUESTS_MAX);
         (DriverInbox(sender), receiver)
     }
 
@@ -111,7 +113,7 @@ impl DriverInbox {
 
     /// Queues a command, and blocks while the queue is full. Do not call it from async code.
     pub fn send_blocking(&self, command: DriverCommand) -> Result<(), Unavailable> {
-        self.0.send(command).map_err(|_| Unavailable)
+        self.0.send_blocking(command).map_err(|_| Unavailable)
     }
 
     /// Queues a command and waits for its reply.
@@ -168,7 +170,7 @@ struct LoopState {
 impl Driver {
     /// Runs until it is stopped, the disk fails, or the cluster turns out to lack metadata that
     /// this node has.
-    pub fn run(mut self) -> Result<(), DriverError> {
+    pub async fn run(mut self) -> Result<(), DriverError> {
         let next_tick = Instant::now() + TICK;
         let mut state = LoopState {
             dead: BTreeSet::new(),
@@ -181,10 +183,14 @@ impl Driver {
 
         let mut out = Vec::new();
         loop {
+            let bytes_before = self.quorum.log_grown_bytes();
             self.quorum.drain(&mut out)?;
+            if self.quorum.log_grown_bytes() != bytes_before {
+                host::disk::wait_for_append().await;
+            }
             self.check_divergence()?;
             self.dispatch_outputs(&mut out, &mut state);
-            let mut next = match self.wait(&state) {
+            let mut next = match self.wait(&state).await {
                 Ok(command) => Some(command),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -237,7 +243,13 @@ impl Driver {
         let is_stalled = state.step.is_some_and(|(_, ticks)| TICK * ticks >= self.stall_timeout);
         if is_stalled {
             let has_started = self.transfer_leadership();
+            #[cfg(test)]
+            if PlantedBug::HandoverMissed.is_planted() {
+                state.step = None;
+            }
             if has_started {
+                #[cfg(test)]
+                Branch::StalledControllerHandedOver.reach();
                 state.step = None;
             }
         }
@@ -250,12 +262,13 @@ impl Driver {
         self.quorum.transfer_to(successor).is_ok()
     }
 
-    fn wait(&self, state: &LoopState) -> Result<DriverCommand, RecvTimeoutError> {
+    async fn wait(&mut self, state: &LoopState) -> Result<DriverCommand, RecvTimeoutError> {
         if self.quorum.leads_alone() {
             // A quorum of one needs no ticks.
-            return self.queue.recv().map_err(|_| RecvTimeoutError::Disconnected);
+            return self.queue.recv(None).await;
         }
-        self.queue.recv_timeout(state.next_tick.saturating_duration_since(Instant::now()))
+        let until_tick = state.next_tick.saturating_duration_since(Instant::now());
+        self.queue.recv(Some(until_tick)).await
     }
 
     fn handle(&mut self, command: DriverCommand, memory: &mut LoopState) -> Result<(), RaftError> {

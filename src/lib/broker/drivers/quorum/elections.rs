@@ -17,6 +17,9 @@ use crate::controller::{
     BrokerRef, ClusterImage, Contact, Contacts, InternalCommand, Liveness, LogReport, LogReports,
     OfflinePartition, Reply, Survey, Trigger, UncleanElection,
 };
+use crate::host;
+#[cfg(test)]
+use crate::host::simulated::probes::Branch;
 use crate::log::Log;
 use crate::types::{
     BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicId,
@@ -66,7 +69,7 @@ impl Elections {
         let roles = &self.controller.quorum.roles;
         loop {
             let role = roles.role();
-            tokio::select! {
+            host::select! {
                 _ = roles.changed_from(role) => (),
                 () = self.watch_offline_partitions(), if role.i_lead => return,
             }
@@ -238,6 +241,8 @@ impl Elections {
         let requests = by_broker.iter().map(|(&(broker, epoch), keys)| {
             self.reports_of(BrokerRef { broker, epoch }, keys, snapshot, contacts)
         });
+        #[cfg(test)]
+        Branch::LogsSurveyed.reach();
         let responses = join_all(requests).await;
         let mut reports: BTreeMap<PartitionKey, LogReports> = BTreeMap::new();
         for (((broker, _), keys), response) in by_broker.iter().zip(responses) {

@@ -12,6 +12,7 @@ use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::Notice;
 use crate::controller::ClusterImage;
+use crate::host;
 use crate::types::limits::DISK_STALL_MIN;
 use crate::types::{BrokerId, TopicPartition};
 
@@ -27,7 +28,7 @@ pub struct HealthCheck {
     disk: Disk,
 
     /// Tracks the oldest flush that a request waits for, identified by its start time.
-    sync: StallTimer<std::time::Instant>,
+    sync: StallTimer<host::Instant>,
     /// Tracks the applied index and the applier's step while this node is behind the controller.
     applier: StallTimer<(u64, Option<u64>)>,
     was_stalled: bool,
@@ -75,7 +76,7 @@ impl HealthCheck {
             // nodes could leave and return together forever.
             DiskState::Faltering => {
                 may_step_aside(&image, self.metadata.node_id())
-                    && (is_shutting_down || fastrand::bool())
+                    && (is_shutting_down || host::random::fraction() < 0.5)
             }
             DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
         };

@@ -23,6 +23,9 @@ use crate::config::{Layers, Settings, TopicConfig};
 use crate::controller::{
     BrokerRef, Command, ControllerError, LogCondition, Partition, Registration, Reply,
 };
+use crate::host;
+#[cfg(test)]
+use crate::host::simulated::probes::Branch;
 use crate::log::{Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
@@ -107,7 +110,7 @@ impl Lifecycle {
                     .min_insync_replicas,
             ),
         };
-        let incarnation = tokio::select! {
+        let incarnation = host::select! {
             incarnation = self.register(&registration) => incarnation,
             never = self.log_waiting() => match never {},
         };
@@ -239,6 +242,8 @@ impl Lifecycle {
         if logs.bare.is_empty() {
             return None;
         }
+        #[cfg(test)]
+        Branch::IncompleteLogsReported.reach();
         let report =
             Registration { logs: LogCondition::Bare(logs.bare.clone()), ..registration.clone() };
         self.register(&report).await;
@@ -455,7 +460,7 @@ impl Lifecycle {
     /// controller change or after being fenced.
     pub async fn run(self: Arc<Self>, health: HealthCheck) {
         let silent_steps = AtomicU32::new(0);
-        tokio::select! {
+        host::select! {
             () = self.send_heartbeats(&silent_steps, health) => (),
             () = self.detect_isolation(&silent_steps) => (),
             () = self.detect_pauses(&silent_steps) => (),
@@ -509,7 +514,7 @@ impl Lifecycle {
             // The effects appear in the image, and a lost heartbeat is followed by the next. The
             // timeout is a whole session, because the round trip may take longer than the heartbeat
             // interval.
-            tokio::select! {
+            host::select! {
                 response = tokio::time::timeout(timeout, request) => {
                     if let Ok(Ok(HeartbeatReply::Known { index, .. })) = response {
                         let (interval, session) = self.heartbeat_timing();
@@ -535,7 +540,7 @@ impl Lifecycle {
                     })
                     .await;
             };
-            tokio::select! {
+            host::select! {
                 () = tokio::time::sleep_until(sent + self.heartbeat_timing().0) => (),
                 _ = self.quorum.roles.changed_from(role) => (),
                 () = fenced => tokio::time::sleep(RETRY_BACKOFF).await,
@@ -566,7 +571,7 @@ impl Lifecycle {
             };
             let is_dead = |id| {
                 since.map_or(self.peers.is_dead(id), |since| {
-                    self.peers.is_still_dead(id, since.into_std())
+                    self.peers.is_still_dead(id, host::to_instant(since))
                 })
             };
             let mut is_isolated = self.controller.may_be_outvoted(|id| !is_dead(id));
@@ -601,13 +606,15 @@ impl Lifecycle {
                 let fresh_until = now + pause_min;
                 now = Instant::now();
                 if now > fresh_until {
+                    #[cfg(test)]
+                    Branch::PauseDetected.reach();
                     missed = Some((fresh_until, now));
                 }
                 let Some((moment, resumed_at)) = missed else { break };
                 if self.controller.knows_all_before(moment)
-                    || !self
-                        .controller
-                        .may_be_outvoted(|id| !self.peers.is_still_dead(id, moment.into_std()))
+                    || !self.controller.may_be_outvoted(|id| {
+                        !self.peers.is_still_dead(id, host::to_instant(moment))
+                    })
                 {
                     break;
                 }
@@ -639,6 +646,8 @@ impl Lifecycle {
         let update = |known: &mut bool| std::mem::replace(known, is_isolated) != is_isolated;
         let has_changed = self.quorum.isolated.send_if_modified(update);
         if has_changed {
+            #[cfg(test)]
+            Branch::NodeIsolated.reach();
             self.partitions.cut_off(self.clock.tick(), is_isolated);
             self.partitions.notices().log_incident(if is_isolated {
                 &Incident::Isolated

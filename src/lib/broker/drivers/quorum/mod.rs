@@ -51,11 +51,12 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::mpsc::{Receiver, channel};
+
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
+
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -67,6 +68,8 @@ use crate::broker::state::metadata::{Metadata, must_fetch_metadata};
 use crate::broker::state::peers::Peers;
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::controller::BrokerRef;
+use crate::host;
+use crate::host::thread::{self, Receiver, Thread};
 use crate::os::FolderDisk;
 use crate::raft::{Quorum, QuorumConfig, RaftError, Status};
 use crate::types::files::QUORUM;
@@ -110,7 +113,7 @@ pub struct QuorumHandle {
     is_stopping: Arc<AtomicBool>,
     /// Held while the controller decides on a change of members.
     changing_members: Arc<tokio::sync::Mutex<()>>,
-    threads: Arc<Mutex<Vec<JoinHandle<()>>>>,
+    threads: Arc<Mutex<Vec<Thread>>>,
 }
 
 /// The period in which a heartbeat's response counts as recent, starting when the heartbeat was
@@ -150,7 +153,7 @@ impl QuorumHandle {
         };
 
         let mut seed = [0; 8];
-        getrandom::fill(&mut seed).expect("the system always has randomness");
+        host::random::fill(&mut seed);
         let tick_ms = u64::try_from(TICK.as_millis()).expect("some milliseconds");
         let election_ticks =
             u32::try_from(election_ms / tick_ms).unwrap_or(u32::MAX).max(HEARTBEATS_PER_TIMEOUT);
@@ -170,7 +173,7 @@ impl QuorumHandle {
         quorum.await_all_voters(STARTUP_WAIT_TICKS);
         quorum.await_reports(STARTUP_WAIT_TICKS);
         let (driver, driver_queue) = DriverInbox::new();
-        let (applier, applier_queue) = channel();
+        let (applier, applier_queue) = thread::queue();
         let (controller, controller_queue) = mpsc::channel(limits::CONTROLLER_REQUESTS_MAX);
         let handle = QuorumHandle {
             driver,
@@ -251,7 +254,7 @@ impl QuorumHandle {
         let _ = self.driver.send_blocking(DriverCommand::Stop);
         let threads = std::mem::take(&mut *self.threads.locked());
         for thread in threads {
-            let _ = thread.join();
+            thread.join();
         }
     }
 }
@@ -333,18 +336,20 @@ pub fn start(
 
     let own = handle.clone();
     let watching = supervisor.clone();
-    let driving = thread("klog-quorum", move || {
-        run_thread(&own, &watching, "the Raft driver", || work.run());
+    let drive = async move {
+        run_thread(&own, &watching, "the Raft driver", Box::pin(work.run())).await;
         // Nothing more can be committed, so the applier stops too.
         let _ = own.applier.send(applier::ApplierCommand::Stop);
-    })?;
+    };
+    let driving = thread::spawn("klog-quorum", Box::pin(drive))?;
+
     let own = handle.clone();
     let watching = supervisor.clone();
-    let applying = thread("klog-applier", move || {
-        run_thread(&own, &watching, "the metadata applier", || {
-            Applier::new(publisher, startup_index).run(&applier)
-        });
-    });
+    let apply = async move {
+        let work = Applier::new(publisher, startup_index).run(applier);
+        run_thread(&own, &watching, "the metadata applier", Box::pin(work)).await;
+    };
+    let applying = thread::spawn("klog-applier", Box::pin(apply));
     if applying.is_err() {
         handle.stop();
     }
@@ -356,13 +361,13 @@ pub fn start(
 
 /// Runs the body of a quorum thread, and reports an error or a panic through
 /// [`QuorumHandle::failed`].
-fn run_thread<E: Display>(
+async fn run_thread<E: Display>(
     handle: &QuorumHandle,
     supervisor: &Supervisor,
-    name: &str,
-    work: impl FnOnce() -> Result<(), E>,
+    name: &'static str,
+    work: BoxFuture<'static, Result<(), E>>,
 ) {
-    let reason = match supervisor.run(name, work) {
+    let reason = match supervisor.clone().critical(name, work).await {
         Some(Ok(())) => return,
         Some(Err(error)) => {
             tracing::error!(target: "klog::broker", "{name} failed: {error}");
@@ -371,10 +376,6 @@ fn run_thread<E: Display>(
         None => supervisor.failure().map(str::to_owned),
     };
     handle.failed.send_replace(reason);
-}
-
-fn thread(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<JoinHandle<()>> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(work)
 }
 
 /// Forwards changes in the peers' reachability to the Raft driver.
@@ -404,7 +405,7 @@ pub async fn maintain_peer_connections(
     let mut snapshot = metadata.watch();
     let mut callers = peers.callers();
     let mut referred = peers.referred();
-    let mut watched = tokio::task::JoinSet::new();
+    let mut watched = host::JoinSet::new();
     loop {
         let image = snapshot.borrow_and_update().image.clone();
         let registered =
@@ -454,7 +455,7 @@ pub async fn maintain_peer_connections(
             peers.forget(id);
         }
 
-        tokio::select! {
+        host::select! {
             changed = snapshot.changed() => if changed.is_err() { return },
             _ = callers.changed() => (),
             _ = referred.changed() => (),

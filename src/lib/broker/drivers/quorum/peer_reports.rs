@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 
 use crate::broker::state::peers::{IncomingPeer, Peers};
 use crate::client::peer::PeerError;
+use crate::host;
 use crate::raft::{QuorumReport, ReportOrigin};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k30020_quorum_report::QuorumReportRequest;
@@ -81,7 +82,7 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
             requested.insert(id, (target, outcome));
         }
 
-        tokio::select! {
+        host::select! {
             _ = reachability.changed() => (),
             _ = callers.changed() => (),
             _ = foreign_caller.changed() => (),

@@ -2,10 +2,11 @@
 //! the other nodes'.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::broker::runtime::peer_clocks::Agreement;
 use crate::broker::telemetry::notices::Notice;
+use crate::host::Instant;
 
 use super::Replicator;
 

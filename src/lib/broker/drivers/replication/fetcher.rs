@@ -8,13 +8,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::storage::partition::{CopyError, FetcherAction, LeaderFetchResult, Partition};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::storage::replication::FetcherInbox;
 use crate::client::peer::PeerConnectionClass;
+#[cfg(test)]
+use crate::host::simulated::probes::{Branch, PlantedBug};
+use crate::host::{self, Instant};
 use crate::log::{AppendError, Log};
 use crate::partition::LeaderCompaction;
 use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick, WallMs};
@@ -270,7 +273,7 @@ impl Fetcher {
         let mut repeat_at = None;
         let response = loop {
             let until = [self.next_backoff_end(), repeat_at].into_iter().flatten().min();
-            tokio::select! {
+            host::select! {
                 response = &mut delayed => break response,
                 () = self.wait(until) => {
                     let refreshed = self.refresh();
@@ -311,12 +314,18 @@ impl Fetcher {
 
     /// Returns whether a partition's next fetch differs from the one in the leader's session.
     fn has_unsent_fetch(&self, key: &Key) -> bool {
+        #[cfg(test)]
+        if PlantedBug::ExtraFetchAfterIsrChange.is_planted() {
+            return self.fetchable.contains_key(key);
+        }
         self.fetchable.get(key).is_some_and(|fetch| self.session.sent(key) != Some(fetch))
     }
 
     /// Fetches new partitions outside the session, without a delay and with a small byte limit.
     /// Returns `false` on a timeout.
     async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) -> bool {
+        #[cfg(test)]
+        Branch::FreshPartitionsFetched.reach();
         self.flush().await;
         let requested: BTreeMap<Key, PartitionFetch> =
             fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect_map();

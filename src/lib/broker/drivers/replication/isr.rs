@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::broker::runtime::supervisor::joined;
 use crate::broker::storage::isr_proposals::IsrProposal;
 use crate::broker::storage::partition::PartitionSet;
+use crate::host::{self, JoinSet};
 use crate::partition::isr_answer_of;
 use crate::replica::IsrResponse;
 use crate::types::{BrokerId, Clock as _, CollectMap as _};
@@ -39,7 +39,7 @@ impl Replicator {
         let mut check_at = Instant::now() + interval;
         let mut requests = JoinSet::new();
         loop {
-            tokio::select! {
+            host::select! {
                 // Each batch gets its own task. A request can take long without a controller, and
                 // must not delay other partitions.
                 batch = proposals.take() => {

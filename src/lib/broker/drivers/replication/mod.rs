@@ -13,13 +13,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use tokio::task::JoinSet;
 
 use crate::broker::runtime::supervisor::joined;
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partitions::Partitions;
+use crate::host::{self, JoinSet};
 use crate::types::SystemClock;
 
 use super::quorum::ControllerClient;
@@ -52,7 +52,7 @@ impl Replicator {
                     tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run().boxed());
                 }
             }
-            tokio::select! {
+            host::select! {
                 () = leaders.added.notified() => (),
                 Some(ended) = tasks.join_next() => joined(ended).unwrap_or_default(),
             }

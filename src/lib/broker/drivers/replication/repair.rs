@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker::runtime::supervisor::joined;
@@ -16,6 +15,7 @@ use crate::broker::storage::partition::{Partition, PartitionSet};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::client::peer::PeerConnectionClass;
+use crate::host::JoinSet;
 use crate::log::{DamageReport, Log, PeerRead, RepairError, RepairStage};
 use crate::types::{BrokerId, Clock as _, Offset};
 use crate::wire::api::k01_fetch::{FetchRequest, VERIFIED_READ};

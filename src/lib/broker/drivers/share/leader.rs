@@ -14,6 +14,7 @@ use crate::broker::storage::partition::{Partition, PartitionOffsets};
 use crate::broker::storage::watch::Waiter;
 use crate::broker::telemetry::incidents::Incident;
 use crate::config::share::{OffsetReset, ShareConfig};
+use crate::host;
 use crate::share::{DeadLetters, PartitionId, ShareError, SharePartition, truncate};
 use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs};
 use crate::wire::api::k78_share_fetch::AcknowledgementBatch;
@@ -202,7 +203,7 @@ impl ShareLeader {
             if let Err(error) = self.load(&service).await {
                 break error;
             }
-            let result = tokio::select! {
+            let result = host::select! {
                 result = self.store_changes(&service) => result,
                 never = self.write_dead_letters(&service) => match never {},
             };
@@ -291,7 +292,7 @@ impl ShareLeader {
                 self.execute(service, Some(snapshot)).await?;
                 self.stored(sequence);
             }
-            tokio::select! {
+            host::select! {
                 biased;
                 () = self.changed.notified() => (),
                 _ = checks.tick() => {

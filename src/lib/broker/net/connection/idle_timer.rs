@@ -11,9 +11,11 @@ use std::pin::{Pin, pin};
 use std::task::Poll;
 use std::time::Duration;
 
-use rustix::event::{PollFd, Timespec, poll};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
+
+use crate::host;
+use crate::host::net::TcpStream;
+use crate::os::socket::has_peer_closed;
 
 /// How often the socket is checked during a wait.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -73,7 +75,7 @@ impl IdleTimer {
             if check_at < self.timer.deadline() {
                 self.timer.as_mut().reset(check_at);
             }
-            tokio::select! {
+            host::select! {
                 biased;
                 done = work.as_mut() => {
                     self.last_wait = Instant::now();
@@ -83,7 +85,7 @@ impl IdleTimer {
             }
             let now = Instant::now();
             let mut end = end;
-            if has_closed(stream) {
+            if has_peer_closed(stream) {
                 let closed_at = *closed_at.get_or_insert(now);
                 end = end.min(closed_at + self.close_grace);
             }
@@ -96,23 +98,14 @@ impl IdleTimer {
     }
 }
 
-/// Returns whether the client has closed its write side or the connection is broken. There may
-/// still be unread data.
-fn has_closed(stream: &TcpStream) -> bool {
-    let mut sockets = [PollFd::new(stream, crate::os::sys::PEER_CLOSED)];
-    let now = Timespec { tv_sec: 0, tv_nsec: 0 };
-    // If `poll` fails, the idle timeout still applies.
-    poll(&mut sockets, Some(&now)).is_ok_and(|found| found > 0)
-}
-
 #[cfg(test)]
 mod tests {
     use std::future::pending;
 
     use tokio::io::AsyncWriteExt as _;
-    use tokio::net::TcpListener;
 
     use super::*;
+    use crate::host::net::TcpListener;
 
     async fn pair() -> (TcpStream, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");

@@ -5,17 +5,15 @@
 //! to the socket with `sendfile`.
 
 use std::io::{self, IoSlice};
-use std::os::fd::{AsFd, AsRawFd};
 
-use nix::sys::socket::{send, sendmsg};
-use tokio::io::Interest;
-use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
-use crate::os::sys::{MORE_FOLLOWS, NO_SIGPIPE, set_corked};
-use crate::os::{FileSlice, PAGE_BYTES, sendfile};
+use crate::host::net::TcpStream;
+use crate::os::socket::{set_corked, try_send, try_send_file, try_send_parts};
+use crate::os::sys::MORE_FOLLOWS;
+use crate::os::{FileSlice, PAGE_BYTES};
 
 /// The buffer capacity that an outbox keeps between responses.
 const KEPT_BYTES: usize = 64 << 10;
@@ -141,9 +139,7 @@ impl Outbox {
         if self.sent < until {
             let part = self.responses.writer.bytes.get(self.sent..until).unwrap_or(&[]);
             let Some(slice) = gap.and(self.responses.slices.front()) else {
-                self.sent += stream.try_io(Interest::WRITABLE, || {
-                    Ok(send(stream.as_raw_fd(), part, NO_SIGPIPE)?)
-                })?;
+                self.sent += try_send(stream, part)?;
                 let is_done = self.sent == self.responses.writer.bytes.len();
                 if is_done {
                     self.reset();
@@ -155,10 +151,7 @@ impl Outbox {
             // with them.
             let mut page = [0; PAGE_BYTES];
             let parts = [IoSlice::new(part), IoSlice::new(slice.unaligned(&mut page))];
-            let flags = MORE_FOLLOWS.union(NO_SIGPIPE);
-            let sent = stream.try_io(Interest::WRITABLE, || {
-                Ok(sendmsg::<()>(stream.as_raw_fd(), &parts, &[], flags, None)?)
-            })?;
+            let sent = try_send_parts(stream, &parts, MORE_FOLLOWS)?;
             let of_part = sent.min(part.len());
             self.sent += of_part;
             self.advance_region(sent - of_part);
@@ -172,7 +165,7 @@ impl Outbox {
 
         let sent = self.gap_sent;
         let next = slice.part(0, self.gap_resident);
-        let sent = stream.try_io(Interest::WRITABLE, || sendfile(stream.as_fd(), &next, sent))?;
+        let sent = try_send_file(stream, &next, sent)?;
         self.advance_region(sent);
         Ok(false)
     }
@@ -256,8 +249,8 @@ pub async fn load(region: FileSlice) {
 mod tests {
     use std::sync::Arc;
 
+    use crate::host::net::TcpListener;
     use tokio::io::AsyncReadExt as _;
-    use tokio::net::TcpListener;
 
     use super::*;
     use crate::os::LogFile;
@@ -289,7 +282,7 @@ mod tests {
 
     /// Sends file regions, given as position and length, with bytes before each and `suffix` after
     /// the last. Checks that everything arrives, and returns the sending socket.
-    async fn check(regions: &[(usize, usize)], suffix: &[u8]) -> TcpStream {
+    async fn check(regions: &[(usize, usize)], suffix: &[u8]) -> std::net::TcpStream {
         let dir = tempfile::tempdir().expect("a directory");
         let file = LogFile::open(&dir.path().join("a")).expect("opens");
         let bytes: Vec<u8> = (0..1u32 << 16).flat_map(u32::to_be_bytes).collect();
@@ -327,6 +320,7 @@ mod tests {
         while !matches!(outbox.send_now(&ours).expect("sends"), SendStatus::All) {
             ours.writable().await.expect("can be written to");
         }
+        let ours = ours.into_std().expect("is real");
         #[cfg(target_os = "linux")]
         assert_eq!(
             nix::sys::socket::getsockopt(&ours, nix::sys::socket::sockopt::TcpCork),

@@ -23,6 +23,7 @@ use crate::broker::state::request_memory::UNCOUNTED_BYTES;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::client::LoginMechanism;
+use crate::host;
 use crate::types::limits;
 use crate::wire::api::Api;
 use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
@@ -503,6 +504,6 @@ fn failure_response(mechanism: LoginMechanism) -> SaslAuthenticateResponse {
 /// Returns 24 random bytes in Base64.
 pub fn nonce() -> String {
     let mut bytes = [0; 24];
-    getrandom::fill(&mut bytes).expect("the system always has randomness");
+    host::random::fill(&mut bytes);
     STANDARD.encode(bytes)
 }

@@ -1,17 +1,18 @@
 //! Non-blocking reads and writes on a connection's socket, in plaintext or through TLS.
 
 use std::io::{self, BufRead as _, IoSlice, Read, Write};
-use std::os::fd::AsRawFd as _;
+
 use std::sync::Arc;
 
 use bytes::{BufMut as _, BytesMut};
-use nix::sys::socket::sendmsg;
+use nix::sys::socket::MsgFlags;
 use tokio::io::Interest;
-use tokio::net::TcpStream;
 use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
 use crate::broker::state::tls::HANDSHAKE_RECORD;
 use crate::broker::telemetry::notices::{CloseReason, Notices};
+use crate::host::net::TcpStream;
+use crate::os::socket::try_send_parts;
 
 use super::outbox::{Chunk, Outbox, SendStatus};
 
@@ -52,10 +53,7 @@ impl Write for SocketIo<'_> {
 
     /// The default would make one system call per TLS record.
     fn write_vectored(&mut self, records: &[IoSlice<'_>]) -> io::Result<usize> {
-        let send = || {
-            Ok(sendmsg::<()>(self.0.as_raw_fd(), records, &[], crate::os::sys::NO_SIGPIPE, None)?)
-        };
-        self.0.try_io(Interest::WRITABLE, send)
+        try_send_parts(self.0, records, MsgFlags::empty())
     }
 
     fn flush(&mut self) -> io::Result<()> {

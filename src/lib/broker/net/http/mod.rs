@@ -16,15 +16,15 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::task::JoinSet;
 
 use crate::broker::api::node::Node;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::disk::DiskState;
 use crate::broker::storage::partition::PartitionSet;
 use crate::controller::{Broker, ClusterImage};
+use crate::host::net::TcpStream;
+use crate::host::{self, JoinSet};
 use crate::log::{Log, RepairStage};
 use crate::os::Acceptor;
 use crate::types::limits;
@@ -97,7 +97,7 @@ impl Endpoints {
             http.serve_connection(TokioIo::new(stream), service).await.ok()
         });
         let admission = async {
-            tokio::select! {
+            host::select! {
                 _ = &mut connection => None,
                 permit = admitted.recv() => permit,
             }

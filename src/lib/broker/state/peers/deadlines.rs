@@ -10,6 +10,8 @@ use std::time::Duration;
 use crate::broker::telemetry::incidents::Incident;
 use crate::client::peer::{PeerConnection, PeerConnectionClass};
 use crate::config::{BrokerConfig, Settings};
+#[cfg(test)]
+use crate::host::simulated::probes::{Branch, PlantedBug};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 
 use super::{LinkKey, PING_VERSION, Peers};
@@ -71,6 +73,10 @@ impl Deadlines {
 /// late request from a replaced connection, so only the order of the stream keeps that request from
 /// taking effect after later ones.
 pub(super) fn is_irreplaceable((_, class, api): LinkKey, connection: &PeerConnection) -> bool {
+    #[cfg(test)]
+    if PlantedBug::SilentConnectionKept.is_planted() {
+        return true;
+    }
     let needs_order =
         matches!((class, api), (PeerConnectionClass::Markers | PeerConnectionClass::Forward, None));
     needs_order && connection.protocol_version < FENCING_VERSION
@@ -84,7 +90,9 @@ impl Peers {
         }
         let notices = Arc::clone(&self.security.notices);
         connection.close_if_stalled(self.deadlines.timeout(key), move || {
-            notices.log_incident(&stalled(key))
+            #[cfg(test)]
+            Branch::SilentConnectionClosed.reach();
+            notices.log_incident(&stalled(key));
         });
     }
 
@@ -99,6 +107,8 @@ impl Peers {
         if waited >= LOGGED_WAIT_MIN {
             self.security.notices.log_incident(&stalled(key));
         }
+        #[cfg(test)]
+        Branch::BlockedConnectionRetired.reach();
         connection.reset_on_close();
         true
     }

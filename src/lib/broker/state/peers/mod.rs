@@ -20,7 +20,7 @@ pub use security::PeerSecurity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 
@@ -31,6 +31,7 @@ use crate::client::peer::{
     FaultGate, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
     Secret, connect_to,
 };
+use crate::host::{self, Instant};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 use crate::wire::api::{Api, ApiRequest, Request};
@@ -502,7 +503,7 @@ impl Peers {
                 && let Some((moved_to, moved)) = self.dial_caller(to, &address).await
             {
                 self.redirect(to, Some(moved_to));
-                tokio::select! {
+                host::select! {
                     // The earlier refusal came from another address, so it is no proof that this
                     // process has exited.
                     () = self.hold_connection(to, moved) => dialed = Err(PeerError::Ended),
@@ -539,7 +540,7 @@ impl Peers {
                 Err(_) => (),
             }
 
-            tokio::select! {
+            host::select! {
                 () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(BACKOFF_MAX),
                 () = called.notified() => backoff = BACKOFF_MIN,
             }

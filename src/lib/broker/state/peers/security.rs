@@ -4,7 +4,6 @@
 use std::io;
 use std::sync::Arc;
 
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConnection;
@@ -20,6 +19,7 @@ use crate::client::peer::{
     PeerConnectionClass, PeerError, PeerInfo,
 };
 use crate::client::security::{connect_tls_with, invalid_input};
+use crate::host::net::TcpStream;
 use crate::types::BrokerId;
 
 use super::IncomingPeer;

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::assignor::{MemberSubscription, assign, user_data};
 use super::member::{Member, Subscribed};
@@ -17,6 +17,7 @@ use crate::client::admin::Membership;
 use crate::client::consumer::millis;
 use crate::client::consumer::protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::client::{Assignor, Client, ClientError, ConnectionSlot, Target, Topics};
+use crate::host::{self, Instant};
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::api::k03_metadata::MetadataRequest;
@@ -299,7 +300,7 @@ impl ClassicProtocol {
             let pending = connection.submit(i16::MAX, request, Vec::new()).await?;
             connection.receive(pending.timeout(timeout)).await
         };
-        tokio::select! {
+        host::select! {
             response = response => response,
             error = self.probe(coordinator) => {
                 connection.close("the coordinator is not responding");

@@ -7,13 +7,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol, is_fenced, random_member_id};
 use crate::client::admin::Membership;
 use crate::client::consumer::millis;
 use crate::client::{Client, ClientError, ConnectionClass, Target, exponential};
+use crate::host::Instant;
 use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::task::AbortHandle;
@@ -16,6 +16,7 @@ use crate::client::admin::Membership;
 use crate::client::consumer::Event;
 use crate::client::consumer::state::Shared;
 use crate::client::{Client, ClientError, Cluster, ErrorCode, GroupProtocol, Topics, backoff};
+use crate::host::{self, Instant};
 use crate::types::{TopicName, TopicPartition};
 
 /// A consumer's membership in its group.
@@ -53,7 +54,7 @@ pub(in crate::client::consumer) fn spawn(
         GroupProtocol::Classic => run(ClassicProtocol::new(member)).boxed(),
         GroupProtocol::Consumer => run(ConsumerProtocol::new(member)).boxed(),
     };
-    tokio::spawn(driver).abort_handle()
+    host::spawn(driver).abort_handle()
 }
 
 /// Leaves the group under the last published identity, if there is one. Only the classic protocol

@@ -24,6 +24,7 @@ pub(super) use member::{Subscribed, leave, spawn};
 
 use super::rate_limit::RateLimiter;
 use crate::client::{ClientError, ErrorCode};
+use crate::host;
 use crate::types::Uuid;
 
 /// The requests and rules of one group protocol.
@@ -91,7 +92,7 @@ async fn join_and_heartbeat<P: Protocol>(
 /// Returns a new member id. In consumer and share groups, the client generates it (KIP-1082).
 pub(super) fn random_member_id() -> String {
     let mut random = [0; 16];
-    getrandom::fill(&mut random).expect("the system always has randomness");
+    host::random::fill(&mut random);
     Uuid::from_bytes(random).to_string()
 }
 

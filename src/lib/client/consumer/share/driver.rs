@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::Shared;
 use super::session::{Request, Response};
 use crate::client::{Client, ClientError, Connection, ErrorCode, Topics, lock};
+use crate::host::{self, Instant};
 use crate::types::BrokerId;
 use crate::wire::api::k78_share_fetch::ShareFetchRequest;
 
@@ -42,7 +43,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
         }
         shared.wake_caller.notify_one();
 
-        tokio::select! {
+        host::select! {
             Some((broker, result)) = in_flight.next() => {
                 let response = match result {
                     Ok((connection, response)) => {

@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio::sync::Notify;
-use tokio::task::JoinSet;
 
 pub use acquired::{ShareDelivery, ShareRecords};
 
 use super::group::{self, random_member_id};
 use crate::client::{Client, ClientError, lock};
+use crate::host::JoinSet;
 use crate::types::{TopicId, TopicName, TopicPartition};
 use member::ShareProtocol;
 use state::State;

@@ -1,11 +1,12 @@
 //! One broker's share session: its epoch, its partitions and the records that it has locked.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::acquired::Origin;
 use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent, ShareRecords};
 use crate::client::{ClientError, ErrorCode};
+use crate::host::Instant;
 use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicPartition};
 use crate::wire::api::k78_share_fetch::{
     AcknowledgementBatch, RequestForgottenTopic, RequestPartition, RequestTopic, ResponsePartition,

@@ -2,11 +2,12 @@
 //! between them. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::session::{InFlight, Request, Response, Session};
 use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent};
 use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
+use crate::host::Instant;
 use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicName};
 use crate::wire::api::k78_share_fetch::ShareFetchRequest;
 use crate::wire::api::k79_share_acknowledge::ShareAcknowledgeRequest;

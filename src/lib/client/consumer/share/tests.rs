@@ -1,13 +1,14 @@
 //! Tests of the share consumer's state machine.
 #![allow(clippy::unwrap_used)]
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::AcknowledgeType::{Accept, Reject, Release};
 use super::session::{Request, Response};
 use super::state::State;
 use super::{ShareDelivery, ShareEvent};
 use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
+use crate::host::Instant;
 use crate::types::{BrokerId, TopicName, Uuid};
 use crate::wire::api::{
     k03_metadata as metadata, k78_share_fetch as fetch, k79_share_acknowledge as acknowledge,

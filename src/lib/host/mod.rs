@@ -1,0 +1,26 @@
+//! Everything that makes two runs of a broker or client differ: clocks, random numbers, the order
+//! of tasks, threads, sockets, and the speed and free space of the disk.
+//!
+//! In a normal build, each item is that of tokio or of the standard library. In unit tests, each
+//! first checks whether its thread runs a simulation, and then takes the outcome from the seed.
+//! `tests/it/tidy/host.rs` keeps the broker and the client from going around this module.
+
+mod clock;
+pub mod disk;
+pub mod net;
+pub mod random;
+#[cfg(test)]
+pub mod simulated;
+mod task;
+pub mod thread;
+
+pub use clock::{Instant, system_time, to_instant};
+pub(crate) use task::select;
+pub use task::{JoinSet, cores_count, long_computation, spawn, spawn_blocking};
+
+/// A hash map. In unit tests, its order is the same in every run.
+#[cfg(test)]
+pub type HashMap<K, V> =
+    std::collections::HashMap<K, V, std::hash::BuildHasherDefault<std::hash::DefaultHasher>>;
+#[cfg(not(test))]
+pub use std::collections::HashMap;

@@ -1,0 +1,203 @@
+//! Checks that a fault does not spread: a healthy node is neither isolated nor removed from an ISR
+//! because another node is slow.
+//!
+//! A cluster that breaks this rule still recovers and loses nothing, so no other check notices.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::controller::{Broker, ClusterImage};
+use crate::host::simulated::Machine;
+use crate::sim::report::Invariant;
+use crate::types::{BrokerId, LeaderEpoch, TopicId};
+
+use super::plan::machine_of;
+use super::world::{World, lock};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a node may take to reconnect and catch up, beyond its timeouts.
+const SETTLING_TIME: Duration = Duration::from_secs(4);
+/// How long the applier must stall before a controller hands over, and an election's margin.
+const SESSION_MIN_FOR_HANDOVER: Duration = Duration::from_millis(5_500);
+
+/// How much a fault may affect the other nodes, from least to most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Impact {
+    SlowController,
+    SlowDisk,
+    HungDisk,
+    Severe,
+}
+
+/// The faults that each machine has had.
+#[derive(Default)]
+pub struct Disturbances(Mutex<Vec<Period>>);
+
+struct Period {
+    machine: Machine,
+    impact: Impact,
+    /// `None` while the fault lasts.
+    end: Option<Instant>,
+}
+
+/// A fault that lasts until this is dropped.
+pub struct Disturbance<'a>(&'a Disturbances, usize);
+
+impl Disturbances {
+    pub fn begin(&self, machine: Machine, impact: Impact) -> Disturbance<'_> {
+        let mut periods = lock(&self.0);
+        periods.push(Period { machine, impact, end: None });
+        Disturbance(self, periods.len() - 1)
+    }
+
+    /// Records the fault of a connection, which may be noticed only at its next use.
+    pub fn break_connection(&self, from: Machine, to: Machine, duration: Duration) {
+        let end = Some(Instant::now() + duration);
+        for machine in [from, to] {
+            lock(&self.0).push(Period { machine, impact: Impact::Severe, end });
+        }
+    }
+
+    /// Returns the worst fault that a machine has had within the last `window`.
+    fn worst(&self, machine: Machine, window: Duration) -> Option<Impact> {
+        let periods = lock(&self.0);
+        let recent = periods.iter().filter(|period| {
+            period.machine == machine && period.end.is_none_or(|end| Instant::now() < end + window)
+        });
+        recent.map(|period| period.impact).max()
+    }
+
+    fn has_had(&self, machine: Machine, impact: Impact, window: Duration) -> bool {
+        lock(&self.0).iter().any(|period| {
+            let is_recent = period.end.is_none_or(|end| Instant::now() < end + window);
+            period.machine == machine && period.impact == impact && is_recent
+        })
+    }
+}
+
+impl Drop for Disturbance<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.0)[self.1].end = Some(Instant::now());
+    }
+}
+
+/// Runs the checks until dropped.
+pub async fn watch(world: Arc<World>) {
+    let mut watcher = Watcher { world, image: Arc::default(), followed_since: BTreeMap::new() };
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        // After a restore, a node can follow either of two histories.
+        if watcher.world.may_have_lost_data() {
+            return;
+        }
+        watcher.check_isolation();
+        watcher.check_isrs();
+    }
+}
+
+struct Watcher {
+    world: Arc<World>,
+    image: Arc<ClusterImage>,
+    /// Since when each node has known the current leader epoch of each partition.
+    followed_since: BTreeMap<(BrokerId, TopicId, usize), (LeaderEpoch, Instant)>,
+}
+
+impl Watcher {
+    /// If the only recent fault is the hung disk of one node, and the other voters are a majority,
+    /// they keep or elect a controller in time.
+    fn check_isolation(&self) {
+        let world = &self.world;
+        let session = world.plan.timeouts.broker_session;
+        let window = session + SETTLING_TIME;
+        let mut disturbed = world.plan.nodes();
+        disturbed.retain(|node| world.disturbances.worst(*node, window).is_some());
+        let [faulty] = disturbed[..] else { return };
+        let has_other_fault = [Impact::SlowController, Impact::SlowDisk, Impact::Severe]
+            .into_iter()
+            .any(|impact| world.disturbances.has_had(faulty, impact, window));
+        let changes_voters =
+            world.plan.operations.contains(&super::operator::Operation::ChangeVoters);
+        if has_other_fault || changes_voters || session < SESSION_MIN_FOR_HANDOVER {
+            return;
+        }
+
+        for machine in world.plan.nodes().into_iter().filter(|machine| *machine != faulty) {
+            let Some(node) = world.nodes.serving(machine) else { continue };
+            if node.quorum.is_cut_off() && node.quorum.roles.members().voters.len() >= 3 {
+                let details = format!(
+                    "node {} is isolated, though only the disk of node {} hangs",
+                    machine.0, faulty.0
+                );
+                world.violate(Invariant::Containment, details);
+            }
+        }
+    }
+
+    fn check_isrs(&mut self) {
+        self.track_epochs();
+        let Some(current) = self.world.nodes.most_current() else { return };
+        let before = std::mem::replace(&mut self.image, current.image());
+        if Arc::ptr_eq(&before, &self.image) {
+            return;
+        }
+
+        for topic in self.image.topics() {
+            let Some(old_topic) = before.topic_by_id(topic.id) else { continue };
+            for (index, (old, new)) in
+                old_topic.partitions.iter().zip(&topic.partitions).enumerate()
+            {
+                let Some(leader) = new.leader else { continue };
+                if old.leader_epoch != new.leader_epoch || old.replicas != new.replicas {
+                    continue;
+                }
+                for follower in old.isr.iter().filter(|id| !new.isr.contains(id)) {
+                    let since = self.followed_since.get(&(*follower, topic.id, index));
+                    let followed_for = match since {
+                        Some((epoch, since)) if *epoch == new.leader_epoch => since.elapsed(),
+                        Some(_) | None => Duration::ZERO,
+                    };
+                    if self.had_to_keep_up(*follower, leader, followed_for) {
+                        let details = format!(
+                            "leader {leader} removed the healthy node {follower} from the ISR of \
+                             {}-{index}",
+                            topic.name
+                        );
+                        self.world.violate(Invariant::Containment, details);
+                    }
+                }
+            }
+        }
+    }
+
+    fn track_epochs(&mut self) {
+        for machine in self.world.plan.nodes() {
+            let Some(node) = self.world.nodes.serving(machine) else { continue };
+            for topic in node.image().topics() {
+                for (index, partition) in topic.partitions.iter().enumerate() {
+                    let now = (partition.leader_epoch, Instant::now());
+                    let known =
+                        self.followed_since.entry((node.id(), topic.id, index)).or_insert(now);
+                    if known.0 != partition.leader_epoch {
+                        *known = now;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns whether nothing excuses a follower's lag. A leader serves fetches from the page
+    /// cache, so its slow disk is no excuse.
+    fn had_to_keep_up(&self, follower: BrokerId, leader: BrokerId, followed_for: Duration) -> bool {
+        let timeouts = &self.world.plan.timeouts;
+        let window = timeouts.replica_lag + timeouts.broker_session + SETTLING_TIME;
+        let worst = |id| self.world.disturbances.worst(machine_of(id), window);
+        let is_active = self.image.broker(follower).is_some_and(Broker::is_active);
+        is_active
+            && followed_for >= timeouts.replica_lag + SETTLING_TIME
+            && worst(follower).is_none()
+            && worst(leader) < Some(Impact::HungDisk)
+    }
+}

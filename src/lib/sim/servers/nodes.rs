@@ -1,0 +1,270 @@
+//! Keeps the nodes running, as a service manager would, and takes them down on request.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+use crate::broker::{ClusterConfig, Node, Server, ServerConfig};
+use crate::client::peer::Secret;
+use crate::host::simulated::Machine;
+use crate::host::simulated::probes::Branch;
+use crate::log::DataFolder;
+use crate::os::remove_tree;
+use crate::sim::report::Invariant;
+use crate::types::files::QUORUM;
+
+use super::containment::Impact;
+use super::plan::{CLIENT_PORT, INTERNAL_PORT, Plan, id_of, millis};
+use super::world::{World, lock};
+
+/// How long a graceful shutdown may take before the process is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The start of the error with which the manual says that a node exits after a restore.
+const LOST_METADATA: &str = "the cluster has lost metadata";
+
+/// How a node goes down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shutdown {
+    Graceful,
+    /// The process is killed, and the kernel closes its sockets.
+    Killed,
+    /// The machine disappears from the network, with its process.
+    Vanished,
+    /// Like `Vanished`, and the node must then assume that it has lost unsynced data.
+    PowerLoss,
+}
+
+pub struct Nodes(BTreeMap<Machine, Slot>);
+
+struct Slot {
+    requests: mpsc::UnboundedSender<OutageRequest>,
+    receiver: Mutex<Option<mpsc::UnboundedReceiver<OutageRequest>>>,
+    state: Mutex<NodeState>,
+}
+
+#[derive(Default)]
+struct NodeState {
+    /// The node, from when its data directory is open.
+    node: Weak<Node>,
+    is_serving: bool,
+    /// Whether the disk has been full since this process started.
+    had_full_disk: bool,
+}
+
+struct OutageRequest {
+    shutdown: Shutdown,
+    begun: oneshot::Sender<Outage>,
+}
+
+/// A node that is down. It starts again when this is dropped.
+pub struct Outage {
+    data: PathBuf,
+    _ends: oneshot::Sender<()>,
+}
+
+impl Nodes {
+    pub fn new(plan: &Plan) -> Nodes {
+        let mut slots = BTreeMap::new();
+        for machine in plan.nodes() {
+            let (requests, receiver) = mpsc::unbounded_channel();
+            let receiver = Mutex::new(Some(receiver));
+            slots.insert(machine, Slot { requests, receiver, state: Mutex::default() });
+        }
+        Nodes(slots)
+    }
+
+    /// Returns a node whose process runs. It may still be starting.
+    pub fn opened(&self, machine: Machine) -> Option<Arc<Node>> {
+        lock(&self.0[&machine].state).node.upgrade()
+    }
+
+    /// Returns a node that has started.
+    pub fn serving(&self, machine: Machine) -> Option<Arc<Node>> {
+        let state = lock(&self.0[&machine].state);
+        if state.is_serving { state.node.upgrade() } else { None }
+    }
+
+    /// Returns the node that has applied the most metadata.
+    pub fn most_current(&self) -> Option<Arc<Node>> {
+        let nodes = self.0.keys().filter_map(|machine| self.opened(*machine));
+        nodes.max_by_key(|node| node.metadata.applied())
+    }
+
+    pub fn record_full_disk(&self, machine: Machine) {
+        lock(&self.0[&machine].state).had_full_disk = true;
+    }
+
+    /// Takes a node down, after any earlier outage has ended.
+    pub async fn take_down(&self, machine: Machine, shutdown: Shutdown) -> Outage {
+        let (begun, outage) = oneshot::channel();
+        let request = OutageRequest { shutdown, begun };
+        assert!(self.0[&machine].requests.send(request).is_ok(), "the node is kept running");
+        outage.await.expect("the node is kept running")
+    }
+}
+
+impl Outage {
+    pub fn empty_directory(&self) {
+        remove_tree(&self.data).expect("removes a directory");
+    }
+
+    pub fn back_up(&self) {
+        replace_with_copy(&self.data.with_extension("backup"), &self.data);
+    }
+
+    pub fn restore(&self) {
+        replace_with_copy(&self.data, &self.data.with_extension("backup"));
+    }
+}
+
+pub fn data_dir(world: &World, machine: Machine) -> PathBuf {
+    world.dir.join(format!("node-{}", machine.0))
+}
+
+/// Runs one node's process again and again.
+pub async fn keep_running(world: Arc<World>, machine: Machine) {
+    let slot = &world.nodes.0[&machine];
+    let mut requests = lock(&slot.receiver).take().expect("one task per node");
+    loop {
+        lock(&slot.state).had_full_disk = machine.state().is_disk_full;
+        let (stop, stopped) = oneshot::channel();
+        let mut process = machine.spawn(serve(Arc::clone(&world), machine, stopped));
+        let request = crate::host::select! {
+            exit = &mut process => {
+                let _disturbance = world.disturbances.begin(machine, Impact::Severe);
+                crash(&world, machine, Shutdown::Killed).await;
+                handle_exit(&world, machine, &exit.expect("no panic").unwrap_or_default());
+                sleep(millis(100..=1_000)).await;
+                continue;
+            }
+            request = requests.recv() => request.expect("the world has a sender"),
+        };
+
+        let _disturbance = world.disturbances.begin(machine, Impact::Severe);
+        if request.shutdown == Shutdown::Graceful {
+            let _ = stop.send(());
+            if let Ok(Ok(Some(reason))) = timeout(STOP_TIMEOUT, &mut process).await {
+                handle_exit(&world, machine, &reason);
+            }
+        }
+        crash(&world, machine, request.shutdown).await;
+
+        let (ends, ended) = oneshot::channel();
+        let _ = request.begun.send(Outage { data: data_dir(&world, machine), _ends: ends });
+        let _ = ended.await;
+        machine.change(|state| state.is_off = false);
+    }
+}
+
+/// The `main` of a node's process. Returns why it failed, or `None` if it was stopped.
+async fn serve(
+    world: Arc<World>,
+    machine: Machine,
+    mut stop: oneshot::Receiver<()>,
+) -> Option<String> {
+    let state = &world.nodes.0[&machine].state;
+    let (opened, node) = oneshot::channel();
+    let starting = Server::start_watched(config_of(&world, machine), opened);
+    let publishing = async {
+        if let Ok(node) = node.await {
+            lock(state).node = Arc::downgrade(&node);
+        }
+    };
+    let started = crate::host::select! {
+        (started, ()) = futures_util::future::join(starting, publishing) => started,
+        _ = &mut stop => return None,
+    };
+    let mut server = match started {
+        Ok(server) => server,
+        Err(error) => return Some(error.to_string()),
+    };
+
+    lock(state).is_serving = true;
+    crate::host::select! {
+        reason = server.failed() => return Some(reason),
+        _ = stop => (),
+    }
+    lock(state).is_serving = false;
+    server.stop().await.err().map(|error| error.to_string())
+}
+
+fn config_of(world: &World, machine: Machine) -> ServerConfig {
+    let internal_address = |machine: Machine| format!("{}:{INTERNAL_PORT}", machine.ip());
+    let voters = (1..=world.plan.voters_count).map(Machine);
+    let cluster = ClusterConfig {
+        internal_listen: internal_address(machine),
+        voters: voters.map(|voter| (id_of(voter), internal_address(voter))).collect(),
+        secret: Secret::new("simulated").expect("not empty"),
+    };
+    ServerConfig {
+        node_id: id_of(machine),
+        listen: format!("{}:{CLIENT_PORT}", machine.ip()),
+        data: data_dir(world, machine),
+        settings: world.plan.broker_settings(),
+        cluster: (world.plan.nodes_count > 1).then_some(cluster),
+        ..ServerConfig::default()
+    }
+}
+
+/// Ends a node's process. Dropping its tasks runs destructors, which a real crash does not, so the
+/// node continues with a copy of its files from before.
+async fn crash(world: &World, machine: Machine, shutdown: Shutdown) {
+    let data = data_dir(world, machine);
+    let copy = data.with_extension("crashed");
+    let is_complete = DataFolder::is_complete(&data) && shutdown != Shutdown::PowerLoss;
+    replace_with_copy(&copy, &data);
+
+    {
+        let mut state = lock(&world.nodes.0[&machine].state);
+        state.node = Weak::new();
+        state.is_serving = false;
+    }
+    if matches!(shutdown, Shutdown::Vanished | Shutdown::PowerLoss) {
+        machine.change(|state| state.is_off = true);
+    }
+    machine.kill().await;
+
+    remove_tree(&data).expect("removes a directory");
+    fs::rename(&copy, &data).expect("renames a directory");
+    if is_complete {
+        DataFolder::trust_copy(&data).expect("writes a file");
+    }
+}
+
+/// Checks that the manual allows an exit, and does what it says.
+fn handle_exit(world: &World, machine: Machine, reason: &str) {
+    tracing::info!("node {} has exited: {reason}", machine.0);
+    let data = data_dir(world, machine);
+    let had_full_disk = lock(&world.nodes.0[&machine].state).had_full_disk;
+    if Server::needs_restart(&data) {
+        Branch::FounderRejoined.reach();
+        world.allow_data_loss("a restored founder has served alone");
+    } else if reason.starts_with(LOST_METADATA) && world.may_have_lost_data() {
+        Branch::MetadataDiverged.reach();
+        let diverged = data.join(format!("{QUORUM}.diverged"));
+        remove_tree(&diverged).expect("removes a directory");
+        fs::rename(data.join(QUORUM), diverged).expect("renames a directory");
+    } else if !(had_full_disk && reason.contains("No space left on device")) {
+        world.violate(Invariant::NodesStayUp, format!("node {} exited: {reason}", machine.0));
+    }
+}
+
+/// A source that does not exist is copied as an empty directory.
+fn replace_with_copy(target: &Path, source: &Path) {
+    remove_tree(target).expect("removes a directory");
+    fs::create_dir(target).expect("creates a directory");
+    for entry in fs::read_dir(source).into_iter().flatten() {
+        let entry = entry.expect("lists a directory");
+        let copy = target.join(entry.file_name());
+        if entry.path().is_dir() {
+            replace_with_copy(&copy, &entry.path());
+        } else {
+            fs::copy(entry.path(), copy).expect("copies a file");
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! Everything that is drawn from the seed before a run starts.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::client::{ClientConfig, GroupProtocol};
+use crate::config::Settings;
+use crate::host::simulated::{Machine, with_random};
+use crate::types::BrokerId;
+
+use super::faults::Fault;
+use super::operator::Operation;
+use super::workloads::Workload;
+
+pub const CLIENT_PORT: u16 = 9092;
+pub const INTERNAL_PORT: u16 = 9093;
+
+#[derive(Debug)]
+pub struct Plan {
+    pub nodes_count: u8,
+    /// The first nodes are the initial voters.
+    pub voters_count: u8,
+    pub partitions_count: i32,
+    pub timeouts: Timeouts,
+    pub faults: Vec<Fault>,
+    pub faults_at_once: usize,
+    pub operations: Vec<Operation>,
+    pub workloads: Vec<Workload>,
+    pub fault_phase: Duration,
+    pub group_protocol: GroupProtocol,
+    /// The most unread bytes on a connection.
+    pub window_bytes: usize,
+    /// The size of the metadata log that triggers a snapshot.
+    pub snapshot_bytes: u64,
+    /// Whether every append is flushed before it is acknowledged.
+    pub flushes_appends: bool,
+}
+
+#[derive(Debug)]
+pub struct Timeouts {
+    pub election: Duration,
+    pub broker_session: Duration,
+    pub replica_lag: Duration,
+    pub replica_socket: Duration,
+    pub group_session: Duration,
+    pub request: Duration,
+}
+
+impl Plan {
+    pub fn draw() -> Plan {
+        let nodes_count = choose(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]);
+        let mut faults = subset(Fault::ALL, choose(&[15, 30, 60]));
+        faults.push(choose(Fault::ALL));
+        // A power loss and a lost disk together may lose acknowledged records.
+        if faults.contains(&Fault::ReplacedDisk) || faults.contains(&Fault::RestoredNode) {
+            faults.retain(|fault| *fault != Fault::PowerLoss);
+        }
+        let mut workloads = subset(Workload::OPTIONAL, 40);
+        workloads.push(Workload::Records);
+
+        Plan {
+            nodes_count,
+            voters_count: choose(&[nodes_count, nodes_count.min(3), nodes_count.min(3), 1]),
+            partitions_count: choose(&[1, 2, 3, 4]),
+            timeouts: Timeouts {
+                election: millis(200..=600),
+                broker_session: millis(2_500..=7_000),
+                replica_lag: millis(1_000..=4_000),
+                replica_socket: millis(1_500..=6_000),
+                group_session: millis(2_000..=5_000),
+                request: millis(1_000..=4_000),
+            },
+            faults,
+            faults_at_once: choose(&[1, 2, 2, 4]),
+            operations: subset(Operation::ALL, 50),
+            workloads,
+            fault_phase: millis(5_000..=25_000),
+            group_protocol: choose(&[GroupProtocol::Classic, GroupProtocol::Consumer]),
+            window_bytes: choose(&[4 << 10, 64 << 10, 4 << 20]),
+            snapshot_bytes: choose(&[2 << 10, 20 << 20]),
+            flushes_appends: chance(20),
+        }
+    }
+
+    pub fn nodes(&self) -> Vec<Machine> {
+        (1..=self.nodes_count).map(Machine).collect()
+    }
+
+    pub fn replication_factor(&self) -> u8 {
+        self.nodes_count.min(3)
+    }
+
+    pub fn min_in_sync(&self) -> u8 {
+        if self.nodes_count >= 3 { 2 } else { 1 }
+    }
+
+    pub fn broker_settings(&self) -> Settings {
+        let timeouts = &self.timeouts;
+        let ms = |duration: Duration| duration.as_millis() as u64;
+        let numbers = [
+            ("controller.quorum.election.timeout.ms", ms(timeouts.election)),
+            ("broker.session.timeout.ms", ms(timeouts.broker_session)),
+            ("broker.heartbeat.interval.ms", ms(timeouts.broker_session / 8)),
+            ("replica.lag.time.max.ms", ms(timeouts.replica_lag)),
+            ("replica.socket.timeout.ms", ms(timeouts.replica_socket)),
+            ("replica.fetch.wait.max.ms", 300),
+            ("replica.fetch.backoff.ms", 100),
+            ("replica.high.watermark.checkpoint.interval.ms", 2_000),
+            ("metadata.log.max.record.bytes.between.snapshots", self.snapshot_bytes),
+            ("leader.imbalance.check.interval.seconds", 7),
+            ("default.replication.factor", self.replication_factor().into()),
+            ("min.insync.replicas", self.min_in_sync().into()),
+            ("offsets.topic.num.partitions", 2),
+            ("offsets.topic.replication.factor", self.replication_factor().into()),
+            ("transaction.state.log.num.partitions", 2),
+            ("transaction.state.log.replication.factor", self.replication_factor().into()),
+            ("transaction.state.log.min.isr", self.min_in_sync().into()),
+            ("transaction.abort.timed.out.transaction.cleanup.interval.ms", 1_000),
+            ("log.cleaner.backoff.ms", 1_500),
+            ("log.cleaner.dedupe.buffer.size", 1 << 20),
+            ("log.retention.check.interval.ms", 3_000),
+            ("log.segment.delete.delay.ms", 1_000),
+            ("log.segment.bytes", 1 << 20),
+            ("offsets.topic.segment.bytes", 1 << 20),
+            ("transaction.state.log.segment.bytes", 1 << 20),
+            ("group.initial.rebalance.delay.ms", 100),
+            ("group.min.session.timeout.ms", 1_000),
+            ("group.consumer.assignment.interval.ms", 100),
+            ("group.consumer.min.heartbeat.interval.ms", 100),
+            ("group.consumer.heartbeat.interval.ms", 400),
+            ("group.consumer.min.session.timeout.ms", 1_000),
+            ("group.consumer.session.timeout.ms", ms(timeouts.group_session)),
+            ("group.share.min.heartbeat.interval.ms", 100),
+            ("group.share.heartbeat.interval.ms", 400),
+            ("group.share.min.session.timeout.ms", 1_000),
+            ("group.share.session.timeout.ms", ms(timeouts.group_session)),
+            ("group.share.min.record.lock.duration.ms", 1_000),
+            ("group.share.record.lock.duration.ms", 3_000),
+            ("group.share.max.delivery.count.limit", 25),
+            ("group.share.delivery.count.limit", 25),
+        ];
+
+        let mut settings = Settings::new();
+        for (key, value) in numbers {
+            settings.insert(key.to_owned(), value.to_string());
+        }
+        settings.insert("auto.create.topics.enable".to_owned(), "false".to_owned());
+        if self.flushes_appends {
+            settings.insert("log.flush.interval.messages".to_owned(), "1".to_owned());
+        }
+        settings
+    }
+
+    pub fn client_config(&self) -> ClientConfig {
+        let servers = self.nodes().into_iter().map(|node| format!("{}:{CLIENT_PORT}", node.ip()));
+        let mut config = ClientConfig::new(&servers.collect::<Vec<_>>().join(","));
+        config.request_timeout = self.timeouts.request;
+        config.connect_timeout = self.timeouts.request;
+        config.api_timeout = 3 * self.timeouts.request;
+        config.metadata_age_max = Duration::from_secs(10);
+        config.producer.delivery_timeout = 3 * self.timeouts.request;
+        config.producer.transaction_timeout = 2 * self.timeouts.request;
+        config.consumer.group_protocol = self.group_protocol;
+        config.consumer.session_timeout = self.timeouts.group_session;
+        config.consumer.heartbeat_interval = self.timeouts.group_session / 6;
+        config.consumer.poll_interval_max = 2 * self.timeouts.group_session;
+        config.consumer.auto_commit = false;
+        config
+    }
+}
+
+/// A node's id is the number of its machine.
+pub fn id_of(node: Machine) -> BrokerId {
+    BrokerId::new(node.0.into()).expect("not negative")
+}
+
+pub fn machine_of(id: BrokerId) -> Machine {
+    Machine(u8::try_from(id.get()).expect("there are few nodes"))
+}
+
+pub fn choose<T: Clone>(items: &[T]) -> T {
+    items[with_random(|random| random.usize(..items.len()))].clone()
+}
+
+pub fn chance(percent: u32) -> bool {
+    with_random(|random| random.u32(..100)) < percent
+}
+
+pub fn number(range: RangeInclusive<u64>) -> u64 {
+    with_random(|random| random.u64(range))
+}
+
+pub fn millis(range: RangeInclusive<u64>) -> Duration {
+    Duration::from_millis(number(range))
+}
+
+pub fn shuffled<T>(mut items: Vec<T>) -> Vec<T> {
+    with_random(|random| random.shuffle(&mut items));
+    items
+}
+
+/// Takes each item with a chance of `percent`.
+pub fn subset<T: Copy>(items: &[T], percent: u32) -> Vec<T> {
+    let mut taken = Vec::new();
+    for item in items {
+        if chance(percent) {
+            taken.push(*item);
+        }
+    }
+    taken
+}

@@ -1,0 +1,102 @@
+//! The seeds that every `cargo test` runs, the replay test, and the planted bugs.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::host::simulated::probes::{Branch, PlantedBug};
+use crate::sim::report::Invariant;
+use crate::sim::seeds::requested_seeds;
+
+use super::run::run;
+
+/// The seeds to run unless `KLOG_SIM_SEEDS` is set.
+const DEFAULT_SEEDS: Range<u64> = 0..12;
+
+/// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a
+/// search; the test prints the new one.
+const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
+    (PlantedBug::UnfencedProposal, Invariant::NodesStayUp, 0),
+    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 0),
+    (PlantedBug::HandoverMissed, Invariant::Containment, 0),
+    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 0),
+];
+
+#[test]
+fn invariants_hold_1_of_2() {
+    check_seeds(0);
+}
+
+#[test]
+fn invariants_hold_2_of_2() {
+    check_seeds(1);
+}
+
+/// Runs every second seed, so that two threads can share the range. A single seed prints its log.
+fn check_seeds(first: usize) {
+    let seeds = requested_seeds().unwrap_or(DEFAULT_SEEDS);
+    let prints_log = seeds.end - seeds.start == 1;
+    let mut failures = Vec::new();
+    let mut seeds_count = 0;
+    let mut lossless_count = 0;
+    let mut simulated_time = Duration::ZERO;
+    let mut branches: BTreeMap<Branch, u32> =
+        Branch::ALL.iter().map(|branch| (*branch, 0)).collect();
+    for seed in seeds.skip(first).step_by(2) {
+        let outcome = run(seed, None);
+        if prints_log {
+            eprint!("{}", outcome.log);
+        }
+        if let Some(violation) = outcome.violation {
+            let replay =
+                format!("KLOG_SIM_SEEDS={seed} cargo test --lib sim::servers::tests::invariants");
+            eprintln!("{replay}  # {violation}");
+            failures.push(seed);
+        }
+
+        seeds_count += 1;
+        lossless_count += u32::from(outcome.kept_all_data);
+        simulated_time += outcome.simulated_time;
+        for branch in outcome.branches {
+            *branches.entry(branch).or_default() += 1;
+        }
+    }
+
+    eprintln!(
+        "{seeds_count} seeds, {lossless_count} without a step that may lose data, {} simulated \
+         seconds, seeds per branch: {branches:?}",
+        simulated_time.as_secs()
+    );
+    assert!(failures.is_empty(), "failed seeds: {failures:?}");
+}
+
+#[test]
+fn a_seed_replays_the_same_events() {
+    let mut hashes = Vec::new();
+    for seed in requested_seeds().unwrap_or(100..103) {
+        let hash = run(seed, None).trace_hash;
+        assert_eq!(run(seed, None).trace_hash, hash, "seed {seed}");
+        assert!(!hashes.contains(&hash), "seed {seed} repeats another");
+        hashes.push(hash);
+    }
+}
+
+/// The general workload finds each bug. A seed counts only if it passes without the bug.
+#[test]
+fn planted_bugs_are_found() {
+    let only = std::env::var("KLOG_SIM_BUG").ok();
+    for &(bug, expected, known_seed) in PLANTED {
+        if only.as_ref().is_some_and(|name| *name != format!("{bug:?}")) {
+            continue;
+        }
+        let mut seeds = std::iter::once(known_seed).chain(requested_seeds().unwrap_or(0..2_000));
+        let found = seeds.find(|seed| is_found(bug, expected, *seed));
+        assert!(found.is_some(), "{bug:?} never violated {expected:?}");
+    }
+}
+
+fn is_found(bug: PlantedBug, expected: Invariant, seed: u64) -> bool {
+    let Some(violation) = run(seed, Some(bug)).violation else { return false };
+    eprintln!("{bug:?}, seed {seed}: {violation}");
+    violation.invariant == expected && run(seed, None).violation.is_none()
+}
