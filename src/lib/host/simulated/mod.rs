@@ -11,6 +11,7 @@ mod scheduler;
 pub mod socket;
 
 use std::cell::{Cell, RefCell};
+use std::fmt::Debug;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::time::Duration;
 
@@ -101,7 +102,8 @@ pub fn trace_hash() -> u64 {
     TRACE.with_borrow(DefaultHasher::finish)
 }
 
-fn trace(event: impl Hash) {
+fn trace(event: impl Hash + Debug) {
+    tracing::trace!("{event:?}");
     let event = (elapsed(), event);
     TRACE.with_borrow_mut(|trace| event.hash(trace));
 }

@@ -16,15 +16,16 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::{CURRENT, Process, random_delay, trace, with_random};
 
 /// After this many polls at one instant, a millisecond passes, as it would on a real CPU.
-const POLLS_PER_MS: u32 = 2_000;
+const POLLS_PER_MS: u32 = 1_000;
 /// Tasks that use that much CPU for this many consecutive milliseconds are in a busy loop.
-const BUSY_MS_MAX: u32 = 100;
+const BUSY_MS_MAX: u32 = 20;
 /// On a starved machine, one in this many wake-ups is delayed.
 const WAKEUPS_PER_DELAY: u32 = 8;
 
@@ -51,6 +52,7 @@ struct Scheduler {
     /// The time of the last poll, and the number of polls at that time.
     polls: Option<(Instant, u32)>,
     busy_ms: u32,
+    found_busy_loop: Arc<Notify>,
 }
 
 struct Task {
@@ -153,7 +155,14 @@ impl Scheduler {
         if count == POLLS_PER_MS {
             self.busy_ms += 1;
 
-            self.add_timer(now + Duration::from_millis(1), Box::new(|| ()));
+            let found = Arc::clone(&self.found_busy_loop);
+            let is_loop = self.busy_ms >= BUSY_MS_MAX;
+            let resume = move || {
+                if is_loop {
+                    found.notify_one();
+                }
+            };
+            self.add_timer(now + Duration::from_millis(1), Box::new(resume));
         }
     }
 
@@ -201,9 +210,8 @@ pub(super) async fn drive() -> Infallible {
 
 /// Waits until the tasks are in a busy loop.
 pub async fn busy_loop() {
-    while SCHEDULER.with_borrow(|scheduler| scheduler.busy_ms) < BUSY_MS_MAX {
-        tokio::time::sleep(Duration::from_millis(BUSY_MS_MAX.into())).await;
-    }
+    let found = SCHEDULER.with_borrow(|scheduler| Arc::clone(&scheduler.found_busy_loop));
+    found.notified().await;
 }
 
 /// Runs `action` at the time `at`, outside any process.
@@ -298,8 +306,8 @@ impl<T> Future for Scheduled<T> {
             return Poll::Pending;
         }
 
-        trace(task.id);
         CURRENT.set(Some(task.process));
+        trace(task.id);
         let future = task.future.as_mut().expect("the process is alive");
         let polled = future.as_mut().poll(&mut Context::from_waker(&task.waker));
         // A task that is complete ends its turn when it is dropped.

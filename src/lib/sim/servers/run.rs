@@ -109,6 +109,7 @@ async fn phases(world: Arc<World>) {
     clients.push(("the operator", operating));
     let mut watchers = JoinSet::new();
     watchers.spawn(containment::watch(Arc::clone(&world)));
+    sleep(millis(0..=2_000)).await;
     let injecting = host::spawn(faults::inject(Arc::clone(&world)));
     sleep(world.plan.fault_phase).await;
 

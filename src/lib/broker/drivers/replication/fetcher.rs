@@ -555,6 +555,8 @@ async fn apply_response(
             end,
             log_start,
         };
+        #[cfg(test)]
+        Branch::FollowerTruncated.reach();
         let truncate =
             move |_: &Partitions| partition.copied(&requested.position, outcome, tick, wall);
         return replicator
