@@ -155,6 +155,9 @@ struct LoopState {
     dead: BTreeSet<BrokerId>,
     /// Whether the applier has been asked for a snapshot and has not delivered it yet.
     snapshot_requested: bool,
+    /// Whether an entry was committed since the last request for a snapshot. Without one, a
+    /// snapshot would not shorten the log, and would be requested again at once.
+    has_new_entries: bool,
     next_tick: Instant,
     /// The last leader other than this node. If this node wins an election, it passes that leader
     /// and its time of silence to the controller, whose lease for that broker counts from when it
@@ -175,6 +178,7 @@ impl Driver {
         let mut state = LoopState {
             dead: BTreeSet::new(),
             snapshot_requested: false,
+            has_new_entries: false,
             next_tick,
             last_other_leader: None,
             silent_ticks: 0,
@@ -352,6 +356,7 @@ impl Driver {
                     self.applier.send(applier::ApplierCommand::Restore { index, state })
                 }
                 Output::Commit { index, term: _, entry } => {
+                    memory.has_new_entries = true;
                     self.applier.send(applier::ApplierCommand::Commit { index, entry })
                 }
                 Output::Role { leader, term, i_lead } => {
@@ -365,7 +370,8 @@ impl Driver {
             };
         }
 
-        if self.quorum.log_grown_bytes() > self.snapshot_bytes && !memory.snapshot_requested {
+        let is_log_long = self.quorum.log_grown_bytes() > self.snapshot_bytes;
+        if is_log_long && memory.has_new_entries && !memory.snapshot_requested {
             let _ = self.request_snapshot(memory);
         }
         for (to, messages) in messages {
@@ -412,6 +418,7 @@ impl Driver {
         state: &mut LoopState,
     ) -> Result<(), SendError<applier::ApplierCommand>> {
         state.snapshot_requested = true;
+        state.has_new_entries = false;
         self.applier.send(applier::ApplierCommand::Snapshot)
     }
 }
