@@ -5,7 +5,7 @@
 //! changes a partition has to announce it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use crate::broker::runtime::lock::MutexExt as _;
@@ -18,17 +18,18 @@ use super::{BrokerObserver, Partition};
 /// locks is held.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
-    sets: [Mutex<BTreeMap<Address, Weak<Partition>>>; PartitionSet::ALL.len()],
+    sets: [Mutex<BTreeMap<Serial, Weak<Partition>>>; PartitionSet::ALL.len()],
     /// When idle partitions become active again. A partition has at most one entry.
-    timers: Mutex<BTreeMap<(Tick, Address), Weak<Partition>>>,
+    timers: Mutex<BTreeMap<(Tick, Serial), Weak<Partition>>>,
     /// When each follower last sent a fetch. That fetch also counts for the idle partitions of its
     /// fetch session, which it does not list.
     replica_fetches: Mutex<BTreeMap<BrokerId, Tick>>,
     has_panicked: AtomicBool,
+    next_serial: AtomicU64,
 }
 
-/// Identifies a partition. The `Weak` next to it prevents the reuse of the address.
-type Address = usize;
+/// Identifies a partition, and orders the partitions by when they were opened.
+type Serial = u64;
 
 /// A subset of a node's open partitions.
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +64,7 @@ impl Activity {
     /// Activates the partitions whose timers are due.
     pub(crate) fn fire_timers(&self, now: Tick) {
         let due: Vec<_> =
-            self.timers.locked().extract_if(..=(now, Address::MAX), |_, _| true).collect();
+            self.timers.locked().extract_if(..=(now, Serial::MAX), |_, _| true).collect();
         for partition in due.iter().filter_map(|(_, partition)| partition.upgrade()) {
             partition.activate();
         }
@@ -101,6 +102,7 @@ pub(crate) struct ReplicaOffsets {
 #[derive(Debug)]
 pub(super) struct Membership {
     pub(super) activity: Arc<Activity>,
+    serial: Serial,
     partition: Weak<Partition>,
     is_member: [bool; PartitionSet::ALL.len()],
     timer: Option<Tick>,
@@ -111,8 +113,10 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) fn new(activity: Arc<Activity>, partition: Weak<Partition>) -> Membership {
+        let serial = activity.next_serial.fetch_add(1, Ordering::Relaxed);
         Membership {
             activity,
+            serial,
             partition,
             is_member: Default::default(),
             timer: None,
@@ -129,9 +133,9 @@ impl Membership {
         self.is_member[set as usize] = is_member;
         let mut members = self.activity.sets[set as usize].locked();
         if is_member {
-            members.insert(self.address(), self.partition.clone());
+            members.insert(self.serial, self.partition.clone());
         } else {
-            members.remove(&self.address());
+            members.remove(&self.serial);
         }
     }
 
@@ -139,15 +143,11 @@ impl Membership {
         let previous = std::mem::replace(&mut self.timer, at);
         let mut timers = self.activity.timers.locked();
         if let Some(previous) = previous {
-            timers.remove(&(previous, self.address()));
+            timers.remove(&(previous, self.serial));
         }
         if let Some(at) = at {
-            timers.insert((at, self.address()), self.partition.clone());
+            timers.insert((at, self.serial), self.partition.clone());
         }
-    }
-
-    fn address(&self) -> Address {
-        self.partition.as_ptr().addr()
     }
 }
 
