@@ -11,6 +11,9 @@ permissions:
   contents: read
 
 jobs:
+  compatibility:
+    uses: ./.github/workflows/compatibility.yml
+
   binary:
     strategy:
       matrix:
@@ -54,7 +57,7 @@ jobs:
           path: klog
 
   packages:
-    needs: [binary, macos]
+    needs: [compatibility, binary, macos]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -80,7 +80,7 @@ fn outcome_of(world: &World) -> Outcome {
         log::first_panic().map(|details| Violation { invariant: Invariant::NodesStayUp, details });
     Outcome {
         violation: panic.or(world.take_violation()),
-        log: log::take(),
+        log: log::take().replace(&*world.dir.to_string_lossy(), ""),
         trace_hash: simulated::trace_hash(),
         simulated_time: simulated::elapsed(),
         branches: probes::reached(),

@@ -74,8 +74,15 @@ fn check_seeds(first: usize) {
 fn a_seed_replays_the_same_events() {
     let mut hashes = Vec::new();
     for seed in requested_seeds().unwrap_or(100..103) {
-        let hash = run(seed, None).trace_hash;
-        assert_eq!(run(seed, None).trace_hash, hash, "seed {seed}");
+        let first = run(seed, None);
+        let second = run(seed, None);
+        let mut lines = first.log.lines().zip(second.log.lines());
+        let difference = lines.find(|(one, other)| one != other);
+        let hash = first.trace_hash;
+        assert_eq!(
+            second.trace_hash, hash,
+            "seed {seed}; with KLOG_SIM_LOG=trace, the first difference is {difference:#?}"
+        );
         assert!(!hashes.contains(&hash), "seed {seed} repeats another");
         hashes.push(hash);
     }
