@@ -282,6 +282,7 @@ impl Fetcher {
                     // behind this node's requests to the controller, if that is the leader, and
                     // stall the other partitions.
                     fresh.retain(|key| self.has_unsent_fetch(key));
+                    repeat_at = None;
                     if !fresh.is_empty() {
                         // Do not repeat after a timeout. The late response still uses bandwidth,
                         // and more of them would slow the delayed fetch.
