@@ -16,6 +16,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Fetches metadata that lists only live brokers and replicas, and names the active controller if
 /// there is one.
+///
+/// Reads the state file of the local cluster, if any. May move the shared client to another broker.
 pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster>> {
     Box::pin(async move {
         if local_state(console).is_some_and(|state| state.living().is_empty()) {

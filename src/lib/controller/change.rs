@@ -297,6 +297,8 @@ impl<'a> PartitionChange<'a> {
         self
     }
 
+    /// Makes `id` the successor (see [`Partition::heir`]): the only last known ELR member, and no
+    /// longer one of `emptied`.
     fn set_successor(&mut self, id: BrokerId) {
         self.target.emptied.retain(|other| *other != id);
         self.target.last_known_elr = vec![id];
@@ -433,6 +435,10 @@ impl<'a> PartitionChange<'a> {
 
     /// Adds replicas that leave an undersized ISR to the ELR. They keep all committed records,
     /// because nothing is committed until the ISR recovers.
+    ///
+    /// Also updates the last known ELR, and clears both lists once the ISR is large enough. If the
+    /// successor (see [`Partition::heir`]) dropped out, chooses another and removes it from
+    /// `emptied`.
     fn update_elr(&mut self, min_in_sync: usize) {
         let target = &mut self.target;
         if target.isr.len() >= min_in_sync {

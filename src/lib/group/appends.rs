@@ -70,7 +70,7 @@ impl Appends {
         completion: Completion,
         producer_id: Option<i64>,
     ) -> AppendId {
-        let id = self.next();
+        let id = self.allocate_id();
         self.in_flight.push_back(InFlightAppend {
             id,
             records,
@@ -82,7 +82,7 @@ impl Appends {
     }
 
     /// Allocates the id for a new append or a replayed record. Ids increase in log order.
-    pub(super) fn next(&mut self) -> AppendId {
+    pub(super) fn allocate_id(&mut self) -> AppendId {
         self.last += 1;
         AppendId(self.last)
     }

@@ -57,13 +57,13 @@ impl Groups {
     /// is the timestamp of the batch.
     pub fn replay(&mut self, record: Record, written: WallMs) {
         match record {
-            Record::Group(id, Some(record)) => self.entry(id).restore(record),
+            Record::Group(id, Some(record)) => self.get_or_create(id).restore(record),
             // This tombstone marks the upgrade to a consumer group, not a deletion.
             Record::Group(id, None)
                 if self.groups.get(&id).is_some_and(|group| group.consumers.is_some()) => {}
             Record::Group(id, None) | Record::Consumers(id, None) => self.remove_group(&id),
             Record::Offset(..) => {
-                let append = self.appends.next();
+                let append = self.appends.allocate_id();
                 self.apply_record(record, append);
             }
             Record::Consumer(ref id, _, None)
@@ -82,25 +82,25 @@ impl Groups {
             | Record::Target(ref id, ..)
             | Record::Current(ref id, ..) => {
                 self.follows_cluster = true;
-                self.entry(id.clone()).replay_consumers(record, written);
+                self.get_or_create(id.clone()).replay_consumers(record, written);
             }
         }
     }
 
     /// Replays a record that is part of a producer's transaction.
     pub fn replay_in_transaction(&mut self, producer_id: i64, record: Record) {
-        let append = self.appends.next();
+        let append = self.appends.allocate_id();
         let id = record.group().clone();
         let records = [record];
         self.in_transactions.entry(producer_id).or_default().insert(id.clone());
-        let group = self.entry(id);
+        let group = self.get_or_create(id);
         group.stage(producer_id, append, &records);
         group.on_staged_committed(producer_id, append, &records);
     }
 
     /// Replays a transaction marker.
     pub fn replay_end(&mut self, end: EndTransaction) {
-        let append = self.appends.next();
+        let append = self.appends.allocate_id();
         self.end_transaction(end, append);
     }
 
@@ -322,7 +322,7 @@ impl Groups {
         Some((groups.get_mut(group)?, cx))
     }
 
-    fn entry(&mut self, id: GroupId) -> &mut Group {
+    fn get_or_create(&mut self, id: GroupId) -> &mut Group {
         self.groups.entry(id.clone()).or_insert_with(|| Group::new(id))
     }
 
@@ -592,7 +592,7 @@ impl Groups {
             | Record::Target(..)
             | Record::Current(..) => (),
             Record::Offset(id, at, Some(committed)) => {
-                let group = self.entry(id);
+                let group = self.get_or_create(id);
                 group.offsets.set(&at, Some(committed), append);
                 group.is_written = true;
             }

@@ -275,10 +275,8 @@ impl Group {
         self.queued_rejoins = Some(Vec::new());
         let assignments =
             self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect_map();
-        cx.append(
-            self.records(&assignments),
-            Completion::StaticRejoin { group: self.id.clone(), rejoins },
-        );
+        let records = self.take_records_to_write(&assignments);
+        cx.append(records, Completion::StaticRejoin { group: self.id.clone(), rejoins });
     }
 
     /// Responds to static rejoins whose record is committed, and writes those that have queued up.

@@ -150,7 +150,8 @@ impl Group {
         self.unsynced.clear();
         self.subscribed = self.subscriptions();
         self.is_written = true;
-        cx.append(self.records(&BTreeMap::new()), Completion::Nothing);
+        let records = self.take_records_to_write(&BTreeMap::new());
+        cx.append(records, Completion::Nothing);
     }
 
     /// Keeps the leader if it has rejoined, and otherwise picks the first member that has. Returns

@@ -195,8 +195,12 @@ impl Group {
         }
     }
 
-    /// Returns any pending tombstones, followed by the group record with the given assignments.
-    pub(super) fn records(&mut self, assignments: &BTreeMap<MemberId, Bytes>) -> Vec<Record> {
+    /// Takes the pending tombstones out of `unwritten`. Returns them, followed by the group record
+    /// with the given assignments. The caller must append them.
+    pub(super) fn take_records_to_write(
+        &mut self,
+        assignments: &BTreeMap<MemberId, Bytes>,
+    ) -> Vec<Record> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let assignment = |id| assignments.get(id).cloned().unwrap_or_default();
         let record = GroupRecord {

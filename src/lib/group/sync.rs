@@ -77,7 +77,7 @@ impl Group {
     fn write_assignments(&mut self, cx: &mut StepContext<'_>, assignments: Vec<(MemberId, Bytes)>) {
         let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect_map();
         self.is_written = true;
-        let records = self.records(&assignments);
+        let records = self.take_records_to_write(&assignments);
         cx.append(
             records,
             Completion::Assign { group: self.id.clone(), generation: self.generation, assignments },

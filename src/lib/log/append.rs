@@ -339,7 +339,7 @@ impl Log {
         let epochs = self.checkpoint_new_epoch(header)?;
 
         let appender = if Appender::allocates_for(header.total_len()) {
-            self.appender_with_space(now)?
+            self.open_appender_and_preallocate(now)?
         } else {
             self.open_appender()?
         };
@@ -352,6 +352,11 @@ impl Log {
         Ok(())
     }
 
+    /// Adds a batch to the append buffer and advances the log end, or appends the batch directly if
+    /// it cannot be buffered.
+    ///
+    /// Buffering can block on the disk too. It writes out a full buffer, allocates space (up to the
+    /// whole segment), and may write the epoch checkpoint and the transaction index.
     fn buffer_batch(
         &mut self,
         header: BatchHeader,
@@ -373,7 +378,7 @@ impl Log {
         }
 
         let ahead = self.buffer.bytes_len + bytes_len;
-        self.appender_with_space(now)?.reserve(ahead)?;
+        self.open_appender_and_preallocate(now)?.reserve(ahead)?;
         let epochs = self.checkpoint_new_epoch(&header)?;
         self.buffer.bytes_len = ahead;
         self.buffer.batches.push(BufferedBatch {
@@ -385,7 +390,8 @@ impl Log {
         Ok(())
     }
 
-    /// Updates the in-memory state for a batch that was written or buffered.
+    /// Updates the in-memory state for a batch that was written or buffered. If the batch aborts a
+    /// transaction, also writes the transaction index.
     fn record_append(
         &mut self,
         header: &BatchHeader,
@@ -418,6 +424,8 @@ impl Log {
         }
     }
 
+    /// Requests a scrub if the active segment's file was truncated, and asserts that the appender
+    /// and the segment have the same length.
     fn check_lengths(&mut self) {
         self.suspect_if_truncated();
         let appended = self.appender.as_ref().map(Appender::end);
@@ -497,7 +505,7 @@ impl Log {
 
     /// Returns the appender. If the active segment will be full soon, first allocates all of its
     /// disk space.
-    fn appender_with_space(&mut self, now: WallMs) -> io::Result<&mut Appender> {
+    fn open_appender_and_preallocate(&mut self, now: WallMs) -> io::Result<&mut Appender> {
         if self.fills_fast(now) {
             let full = self.full_len();
             self.open_appender()?.reserve_whole(full);

@@ -246,6 +246,8 @@ impl<O: Observer> Driver<O> {
 
     /// Passes an event to the replica and executes its effects. An offline partition ignores all
     /// events.
+    ///
+    /// Raising the log start offset may write the epoch checkpoint.
     fn step(&mut self, tick: Tick, event: Event) {
         let Some(log) = &mut self.log else { return };
         self.replica.step(tick, event, &mut self.effects);

@@ -205,7 +205,7 @@ impl<D: Disk> Quorum<D> {
             failed: None,
         };
         quorum.emit_members();
-        quorum.set_timeout(false);
+        quorum.override_election_timeout(false);
         Ok(quorum)
     }
 
@@ -216,7 +216,7 @@ impl<D: Disk> Quorum<D> {
         }
         if self.node.raft.state == StateRole::Leader || self.may_campaign() {
             let due = self.node.tick();
-            self.set_timeout(due);
+            self.override_election_timeout(due);
         } else {
             // The time still counts, so that this node stops waiting for a silent leader and grants
             // its vote.
@@ -379,7 +379,7 @@ impl<D: Disk> Quorum<D> {
         // The crate returns an error for a response from a member that was just removed.
         let stepped = self.node.step(message.into_inner());
         if stepped.is_ok() {
-            self.set_timeout(false);
+            self.override_election_timeout(false);
             if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse)
                 && term == self.node.raft.term
             {
@@ -518,7 +518,7 @@ impl<D: Disk> Quorum<D> {
             ticks_left: self.config.election_ticks.saturating_mul(2),
         });
         self.node.raft.become_follower(term, raft::INVALID_ID);
-        self.set_timeout(false);
+        self.override_election_timeout(false);
 
         let before_me = self
             .voters()
@@ -715,12 +715,14 @@ impl<D: Disk> Quorum<D> {
         if self.voters().contains(&self.config.me) && self.may_campaign() {
             // This fails only if the node is already the leader.
             let _ = self.node.campaign();
-            self.set_timeout(true);
+            self.override_election_timeout(true);
         }
     }
 
-    /// Overrides the timeout that the crate may just have drawn. `redraw` forces a new value.
-    fn set_timeout(&mut self, redraw: bool) {
+    /// Replaces the election timeout that the crate may just have drawn with one from the seeded
+    /// generator. Draws a new value only if `redraw` is set, or the term, role or leader changed.
+    /// Does not restart the timer.
+    fn override_election_timeout(&mut self, redraw: bool) {
         let raft = &mut self.node.raft;
         let present = (raft.term, raft.state, raft.leader_id);
         if redraw || present != self.timeout_for {
@@ -764,7 +766,7 @@ impl<D: Disk> Quorum<D> {
             let _ = self.node.campaign();
         }
 
-        self.set_timeout(false);
+        self.override_election_timeout(false);
         self.emit_role();
         self.check_reports();
         let is_wanted = self.node.store().take_snapshot_wanted();

@@ -113,8 +113,12 @@ impl ShareGroups {
                 self.groups.entry(group).or_default().epoch = value.epoch
             }
             ShareRecord::Group(group, None) => _ = self.groups.remove(&group),
-            ShareRecord::Member(key, Some(value)) => self.member(key).metadata = value,
-            ShareRecord::Assignment(key, Some(value)) => self.member(key).assignment = value,
+            ShareRecord::Member(key, Some(value)) => {
+                self.get_or_create_member(key).metadata = value
+            }
+            ShareRecord::Assignment(key, Some(value)) => {
+                self.get_or_create_member(key).assignment = value
+            }
             ShareRecord::Member(key, None) | ShareRecord::Assignment(key, None) => {
                 if let Some(group) = self.groups.get_mut(&key.group_id) {
                     group.members.remove(&key.member_id);
@@ -187,7 +191,7 @@ impl ShareGroups {
         self.write(env, records)?;
         self.expect_expiry(env.now().plus_ms(config.session_timeout_ms.into()));
 
-        let member = self.member(key);
+        let member = self.get_or_create_member(key);
         member.seen_at = env.now();
         response.member_epoch = member.assignment.member_epoch;
         response.heartbeat_interval_ms = config.heartbeat_interval_ms.cast_signed();
@@ -257,7 +261,7 @@ impl ShareGroups {
         self.next_expiry = Some(self.next_expiry.map_or(at, |known| known.min(at)));
     }
 
-    fn member(&mut self, key: MemberKey) -> &mut Member {
+    fn get_or_create_member(&mut self, key: MemberKey) -> &mut Member {
         self.groups.entry(key.group_id).or_default().members.entry(key.member_id).or_default()
     }
 

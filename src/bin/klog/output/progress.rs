@@ -43,7 +43,7 @@ impl Output {
             () = tokio::time::sleep(DRAW_DELAY), if self.shows_progress() => (),
         }
         // Dropping the spinner erases it, also if this future is cancelled.
-        let bar = activate(
+        let bar = register_as_active(
             ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr())
                 .with_message(label.to_owned()),
         );
@@ -83,7 +83,7 @@ pub struct Progress {
 }
 
 /// Registers `bar`, so that messages are printed above it.
-fn activate(bar: ProgressBar) -> ProgressBar {
+fn register_as_active(bar: ProgressBar) -> ProgressBar {
     if let Ok(mut active) = ACTIVE_BAR.lock() {
         *active = Some(bar.downgrade());
     }
@@ -104,6 +104,7 @@ impl Progress {
         }
     }
 
+    /// Creates the bar on stderr, and registers it as [`ACTIVE_BAR`].
     fn draw(&self, position: u64) -> ProgressBar {
         let bar = match self.length {
             Some(length) => ProgressBar::new(length),
@@ -137,7 +138,7 @@ impl Progress {
         }
 
         bar.set_message(self.label.clone());
-        activate(bar)
+        register_as_active(bar)
     }
 
     /// Erases the bar permanently.

@@ -91,6 +91,9 @@ impl Brokers {
 }
 
 /// Builds the client config from the flags, the environment and the profile.
+///
+/// Prints notes about the chosen brokers. Stores the broker flags and the password hint in
+/// `ctx.out.hints`, for later error messages.
 pub fn config(ctx: &Context) -> anyhow::Result<SessionConfig> {
     config_with(ctx, CommandProperties::default())
 }
@@ -644,7 +647,7 @@ pub(super) fn name_local_cluster(name: &str, out: Output) {
     out.info_once(format!("local cluster '{name}'"));
 }
 
-/// Falls back to the running local cluster, or else to Kafka's default address.
+/// Falls back to the running local cluster and prints its name, or else to Kafka's default address.
 fn local(out: Output) -> Result<Brokers, Failure> {
     let to_failure = |error: ClusterError| match error {
         several @ ClusterError::Several { .. } => Failure::from(several)

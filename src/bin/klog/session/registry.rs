@@ -91,6 +91,10 @@ pub fn require(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Registry
 
 /// Returns a client for the configured registry, or else for that of the local cluster. `flag_url`
 /// is the value of `--registry`. Does not connect.
+///
+/// Reads the `-F` file, the profiles and the local cluster's state. Names an implicit profile or
+/// local cluster, and warns about withheld credentials and about local data that it will send. If
+/// it needs the brokers' config, it also sets the hints, as [`config::config`] does.
 pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<RegistryClient>> {
     // Notes about the brokers and the file belong to the subcommand's own session.
     let quiet = ctx.quiet();
@@ -193,7 +197,8 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     Ok(Some(RegistryClient::new(config)?))
 }
 
-/// Returns the config for the registry of the local cluster whose brokers are in use.
+/// Returns the config for the registry of the local cluster whose brokers are in use. Prints the
+/// name of that cluster if nothing selected it, and sets the hints as [`config::config`] does.
 fn local_registry(quiet: &Context, out: Output) -> anyhow::Result<Option<RegistryConfig>> {
     let session = config::config(quiet)?;
     let home = session.local_cluster();

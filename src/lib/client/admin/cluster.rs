@@ -98,7 +98,8 @@ impl Admin {
     }
 
     /// Like [`Client::metadata`](crate::client::Client::metadata), but lists only live brokers.
-    /// Plain metadata can include a broker for a few seconds after it stops.
+    /// Plain metadata can include a broker for a few seconds after it stops, so this also sends
+    /// DescribeCluster.
     pub async fn live_metadata(&self, topics: Topics<'_>) -> Result<Cluster, ClientError> {
         let mut cluster = Arc::unwrap_or_clone(self.client.metadata(topics).await?);
         let living = self.describe_cluster().await?.brokers;

@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Cluster {
     /// Waits until a paused node is fenced, then closes its client connections so that clients move
-    /// to the new leaders.
+    /// to the new leaders. Also stops its client listeners, until the node resumes.
     ///
     /// Returns `false`, and closes nothing, if too few other voters are running or the node is not
     /// fenced within 15 seconds.
@@ -53,7 +53,7 @@ impl Cluster {
             .into_iter()
             .filter(|port| *port != node.internal_port);
         let client_ports: Vec<u16> = other_ports.chain([node.port]).collect();
-        close_clients(&process, &client_ports).map_err(failed)?;
+        shut_down_client_sockets(&process, &client_ports).map_err(failed)?;
         Ok(true)
     }
 
@@ -96,7 +96,7 @@ async fn reports_fenced(state: &ClusterState, other: &NodeState, id: BrokerId) -
 
 /// Shuts down the listeners and accepted connections of a paused process on `client_ports`. The
 /// node listens again when it resumes.
-fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
+fn shut_down_client_sockets(process: &Process, client_ports: &[u16]) -> io::Result<()> {
     let Some(handle) = process.handle()? else { return Ok(()) };
     let mut sockets = sys::sockets_of(process.pid);
     sockets.sort_unstable();

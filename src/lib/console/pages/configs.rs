@@ -53,7 +53,7 @@ async fn fetch(request: &PageRequest) -> Result<(Vec<ConfigEntry>, Value)> {
             json!({ "command": command, "path": format!("topics/{name}/configs") }),
         )
     } else {
-        let brokers = live_brokers(request).await?;
+        let brokers = fetch_live_brokers(request).await?;
         let broker = selected_broker(request, &brokers)?;
         let command = with_config(
             request
@@ -78,7 +78,7 @@ async fn fetch(request: &PageRequest) -> Result<(Vec<ConfigEntry>, Value)> {
     Ok((entries, context))
 }
 
-async fn live_brokers(request: &PageRequest) -> Result<Vec<BrokerId>> {
+async fn fetch_live_brokers(request: &PageRequest) -> Result<Vec<BrokerId>> {
     Ok(topology::fetch(&request.console, Topics::None).await?.brokers.keys().copied().collect())
 }
 
@@ -133,7 +133,7 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
         );
     }
 
-    let live = live_brokers(request).await?;
+    let live = fetch_live_brokers(request).await?;
     let broker = selected_broker(request, &live)?;
     let (resource, source, affected, scope) = if is_for_node {
         (

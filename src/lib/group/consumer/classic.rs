@@ -253,7 +253,7 @@ impl Group {
         self.subscribed = self.subscriptions();
         self.phase = Phase::Stable;
         self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
-        records.extend(self.records(&assignments));
+        records.extend(self.take_records_to_write(&assignments));
         cx.append_in_chunks(&records);
 
         for id in self.members.ids(|_| true) {
@@ -271,7 +271,8 @@ impl Group {
         self.reset_protocol_state(None);
         self.protocol_type = Some(CONSUMER.into());
         self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
-        cx.append(self.records(&BTreeMap::new()), Completion::Nothing);
+        let records = self.take_records_to_write(&BTreeMap::new());
+        cx.append(records, Completion::Nothing);
     }
 
     /// Handles JoinGroup for a consumer group.

@@ -490,7 +490,8 @@ impl Group {
             _ if self.consumers.is_some() => self.write(cx, Vec::new(), None),
             // A group that only stores offsets has no group record.
             Phase::Empty if self.protocol_type.is_some() && !self.unwritten.is_empty() => {
-                cx.append(self.records(&BTreeMap::new()), Completion::Nothing)
+                let records = self.take_records_to_write(&BTreeMap::new());
+                cx.append(records, Completion::Nothing);
             }
             // A classic group with members writes its record at the end of a rebalance.
             Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable => (),

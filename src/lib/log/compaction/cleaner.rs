@@ -276,7 +276,7 @@ impl<'a> Cleaner<'a> {
             self.orphaned_markers.insert(header.base_offset);
         }
 
-        match self.horizon(&header) {
+        match self.check_horizon(&header) {
             Horizon::Passed if !self.must_keep(&header) => (),
             // Kafka keeps only the header here, which breaks aiokafka and kafka-python. The control
             // record costs 17 bytes.
@@ -302,7 +302,7 @@ impl<'a> Cleaner<'a> {
         }
 
         let decompressed = batch.unpack(usize::MAX)?;
-        let horizon = self.horizon(&header);
+        let horizon = self.check_horizon(&header);
         let mut keep_flags = Vec::new();
         let mut kept = 0;
         let mut tombstones = false;
@@ -331,7 +331,9 @@ impl<'a> Cleaner<'a> {
         Ok(())
     }
 
-    fn horizon(&mut self, header: &BatchHeader) -> Horizon {
+    /// Returns the state of a batch's delete horizon. Sets `blocked_to` if only `removal_limit`
+    /// keeps the batch.
+    fn check_horizon(&mut self, header: &BatchHeader) -> Horizon {
         if !header.attributes.has_delete_horizon() {
             match self.rules.delete_retention_ms {
                 FOREVER_MS.. => Horizon::Ahead,

@@ -178,7 +178,7 @@ fn audit_segment(
         ExpectedSegment { batches, bytes_len, is_closed, is_compacted: false, digest, indexes },
     );
     job.step(u64::MAX);
-    let damage = job.verdict(false)?.filter(|damage| match damage.flaw {
+    let damage = job.take_verdict(false)?.filter(|damage| match damage.flaw {
         Flaw::Index(FileKind::TxnIndex) => {
             has_indexes
                 || !is_closed

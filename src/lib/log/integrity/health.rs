@@ -142,7 +142,7 @@ impl Health {
     }
 
     /// The segment was shortened to `bytes_len`.
-    pub(in crate::log) fn truncated(&mut self, bytes_len: u64) {
+    pub(in crate::log) fn record_truncation(&mut self, bytes_len: u64) {
         self.digest = (bytes_len == 0).then_some(0);
         self.verified.set(None);
     }

@@ -344,8 +344,8 @@ pub(in crate::log) fn quarantine_path(
 }
 
 impl Log {
-    /// The repair of the first damaged segment whose base offset is at least `from`. One job at a
-    /// time.
+    /// Plans the repair of the first damaged segment whose base offset is at least `from`. One job
+    /// at a time. May roll the active segment and write the removal bounds.
     ///
     /// It may lower [`Log::cleaned_to`], which must be checkpointed before [`Log::repaired`].
     pub(crate) fn repair_job(

@@ -211,7 +211,10 @@ impl ScrubJob {
 
     /// Concludes a finished scrub. With `needs_indexes`, even an intact segment is reported as
     /// lacking its indexes.
-    pub(in crate::log) fn verdict(&mut self, needs_indexes: bool) -> io::Result<Option<Damage>> {
+    pub(in crate::log) fn take_verdict(
+        &mut self,
+        needs_indexes: bool,
+    ) -> io::Result<Option<Damage>> {
         assert!(self.is_done());
         if let Some(error) = self.failure.take() {
             return Err(error);
@@ -329,7 +332,8 @@ impl Log {
         }
     }
 
-    /// Records the result of a finished scrub.
+    /// Records the result of a finished scrub, and deletes a corrupt producer snapshot. If the
+    /// segment is damaged, writes its indexes and the manifest, and rolls it if it is active.
     pub(crate) fn scrubbed(&mut self, mut job: ScrubJob, now: WallMs) -> Result<(), LogError> {
         let i = self.segment_of(job.base());
         let dir = Arc::clone(&self.dir);
@@ -356,7 +360,7 @@ impl Log {
         let has_grown = segment.bytes_len != job.expected.bytes_len;
         let had_bad_records = segment.health.has_bad_records();
         let verdict = job
-            .verdict(segment.health.damage.is_some())
+            .take_verdict(segment.health.damage.is_some())
             .map_err(io_at(FileKind::Log.path(&dir, segment.base)))?;
         let damage = if segment.base < self.end { verdict } else { None };
         let Some(damage) = damage else {

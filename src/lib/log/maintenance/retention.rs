@@ -81,13 +81,15 @@ impl Log {
 
     /// Raises the log start offset for DeleteRecords, and returns whether it moved. The next
     /// housekeeping deletes the segments below it. `to` must not be above the high watermark.
+    ///
+    /// Rewrites the epoch checkpoint if the new start changes it.
     pub fn advance_start(&mut self, to: Offset) -> bool {
         let moved = to > self.start;
         if moved {
             assert!(to <= self.end, "the start never passes the end");
             self.start = to;
             self.integrity.is_manifest_stale = true;
-            self.drop_old_epochs();
+            self.drop_old_epochs_and_checkpoint();
         }
         moved
     }
@@ -122,13 +124,13 @@ impl Log {
         self.start = self.start.max(start);
         self.recovery_point = self.recovery_point.max(self.start);
         self.sealed_end = self.sealed_end.max(start);
-        self.drop_old_epochs();
+        self.drop_old_epochs_and_checkpoint();
         Ok(Removal { paths, is_partial: removed_count == SEGMENTS_REMOVED_AT_ONCE_MAX })
     }
 
     /// Drops the epochs below the log start offset. A failed write is ignored, because retention
     /// must work on a full disk. The next change or recovery updates the file.
-    fn drop_old_epochs(&mut self) {
+    fn drop_old_epochs_and_checkpoint(&mut self) {
         if self.epochs.advance(self.start) {
             let _ = self.write_epochs();
         }

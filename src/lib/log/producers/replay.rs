@@ -89,7 +89,7 @@ impl Log {
         let _ = self.segments[i].write_indexes(&self.dir, false);
         let mut job = self.scrub_job_at(i);
         job.step(u64::MAX);
-        let damage = job.verdict(true)?.expect("indexes were asked for");
+        let damage = job.take_verdict(true)?.expect("indexes were asked for");
         let segment = &mut self.segments[i];
         segment.mark_damaged(damage.flaw);
 

@@ -272,7 +272,8 @@ impl Segment {
         self.times = TimeIndex::new(0);
     }
 
-    /// Updates the size and the indexes for a batch that was written to the end of the file.
+    /// Updates the size and the indexes for a batch that was written to the end of the file. Writes
+    /// the index files if their buffer is full.
     pub(in crate::log) fn record_append(
         &mut self,
         batch: &BatchHeader,
@@ -375,7 +376,7 @@ impl Segment {
 
         self.offsets.truncate(keep, &index)?;
         self.times.truncate(keep_times, &times)?;
-        self.health.truncated(position);
+        self.health.record_truncation(position);
         self.max_timestamp = OnceLock::new();
         self.bytes_len = position;
         self.bytes_since_entry = 0;
@@ -408,7 +409,7 @@ impl Segment {
         leased.set(leased.get().min(position));
         self.initial_bytes_len = self.initial_bytes_len.min(position);
         if position < self.bytes_len {
-            self.health.truncated(position);
+            self.health.record_truncation(position);
         }
         self.bytes_len = position;
         self.recent.clear();

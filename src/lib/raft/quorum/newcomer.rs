@@ -180,7 +180,7 @@ impl<D: Disk> Quorum<D> {
             for vote in std::mem::take(&mut self.newcomer_votes) {
                 let _ = self.node.step(vote);
             }
-            self.set_timeout(false);
+            self.override_election_timeout(false);
         }
     }
 

@@ -33,7 +33,7 @@ pub(super) fn encode(
         steps_left: STEPS_MIN + STEPS_PER_BYTE * json.len(),
         out,
     };
-    encoder.value(schema.root, &Json::parse_data(json)?, source, 0)
+    encoder.encode_value(schema.root, &Json::parse_data(json)?, source, 0)
 }
 
 /// Where a value comes from, which decides what its strings mean.
@@ -57,7 +57,7 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    fn value(&mut self, id: TypeId, json: &Json, source: Source, depth: usize) -> Result {
+    fn encode_value(&mut self, id: TypeId, json: &Json, source: Source, depth: usize) -> Result {
         if let Err(error) = self.limit.check(self.out, depth) {
             self.steps_left = 0;
             return Err(error);
@@ -70,37 +70,43 @@ impl Encoder<'_> {
 
         let avro_type = self.schema.get(id);
         match (avro_type, json) {
-            (Type::Union(union), _) => self.union(avro_type, union, json, source, depth + 1),
+            (Type::Union(union), _) => self.encode_union(avro_type, union, json, source, depth + 1),
             (Type::Record(name, record), Json::Object(members)) => {
-                self.record(&name.full, record, members, source, depth + 1)
+                self.encode_record(&name.full, record, members, source, depth + 1)
             }
-            (Type::Array(item_type), Json::Array(items)) => self.block(items.len(), |this, at| {
-                this.value(*item_type, &items[at], source, depth + 1)
-                    .map_err(|error| error.in_item(at))
-            }),
+            (Type::Array(item_type), Json::Array(items)) => {
+                self.encode_block(items.len(), |this, at| {
+                    this.encode_value(*item_type, &items[at], source, depth + 1)
+                        .map_err(|error| error.in_item(at))
+                })
+            }
             (Type::Map(value_type), Json::Object(members)) => {
-                self.block(members.len(), |this, at| {
+                self.encode_block(members.len(), |this, at| {
                     let (key, value) = &members[at];
                     this.spend(key.len() / 8)?;
                     write_bytes(key.as_bytes(), this.out);
-                    this.value(*value_type, value, source, depth + 1)
+                    this.encode_value(*value_type, value, source, depth + 1)
                         .map_err(|error| error.in_field(key))
                 })
             }
             _ => {
-                let written = scalar(avro_type, json, source, self.out);
+                let written = write_scalar(avro_type, json, source, self.out);
                 if written.is_some() {
                     return Ok(());
                 }
                 match embedded_json(json, source) {
-                    Some(embedded) => self.value(id, &embedded, Source::Json, depth),
+                    Some(embedded) => self.encode_value(id, &embedded, Source::Json, depth),
                     None => Err(self.mismatch(avro_type, json, source)),
                 }
             }
         }
     }
 
-    fn block(&mut self, count: usize, mut item: impl FnMut(&mut Self, usize) -> Result) -> Result {
+    fn encode_block(
+        &mut self,
+        count: usize,
+        mut item: impl FnMut(&mut Self, usize) -> Result,
+    ) -> Result {
         if count > 0 {
             write_long(count as i64, self.out);
         }
@@ -111,7 +117,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn record(
+    fn encode_record(
         &mut self,
         name: &str,
         record: &Record,
@@ -143,8 +149,8 @@ impl Encoder<'_> {
                 Type::String | Type::Bytes(Binary::Plain) | Type::Union(_)
             );
             match value.filter(|value| takes_empty || !is_empty_cell(value, source)) {
-                Some(value) => self.value(field.type_id, value, source, depth),
-                None => self.absent(field, depth),
+                Some(value) => self.encode_value(field.type_id, value, source, depth),
+                None => self.encode_absent(field, depth),
             }
             .map_err(|error| error.in_field(&field.name))?;
         }
@@ -152,24 +158,26 @@ impl Encoder<'_> {
     }
 
     /// Writes the default of a field, or null if it has none.
-    fn absent(&mut self, field: &Field, depth: usize) -> Result {
+    fn encode_absent(&mut self, field: &Field, depth: usize) -> Result {
         let text = field.default.as_deref().unwrap_or("null");
         self.spend(text.len() / 8)?;
-        self.value(field.type_id, &Json::parse_data(text.as_bytes())?, Source::Default, depth)
-            .map_err(|error| match field.default {
-                _ if self.steps_left == 0 => error,
-                Some(_) => DataError {
-                    found: format!(
-                        "no value, and the schema's default {} is invalid",
-                        excerpt(text)
-                    ),
-                    ..error
-                },
-                None => DataError { found: "no value".to_owned(), ..error },
-            })
+        self.encode_value(
+            field.type_id,
+            &Json::parse_data(text.as_bytes())?,
+            Source::Default,
+            depth,
+        )
+        .map_err(|error| match field.default {
+            _ if self.steps_left == 0 => error,
+            Some(_) => DataError {
+                found: format!("no value, and the schema's default {} is invalid", excerpt(text)),
+                ..error
+            },
+            None => DataError { found: "no value".to_owned(), ..error },
+        })
     }
 
-    fn union(
+    fn encode_union(
         &mut self,
         union_type: &Type,
         union: &Union,
@@ -181,7 +189,7 @@ impl Encoder<'_> {
         if is_empty_cell(json, source)
             && let Some(null) = union.by_label.get("null")
         {
-            return self.branch(union, *null, &Json::Null, source, depth)?;
+            return self.encode_branch(union, *null, &Json::Null, source, depth)?;
         }
 
         let mut errors = Vec::new();
@@ -193,7 +201,7 @@ impl Encoder<'_> {
             && let Some(at) = union.by_label.get(&**label)
         {
             let source = if inner.as_str().is_some() { Source::Wrapped } else { Source::Json };
-            match self.branch(union, *at, inner, source, depth)? {
+            match self.encode_branch(union, *at, inner, source, depth)? {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(error),
             }
@@ -214,7 +222,7 @@ impl Encoder<'_> {
             candidates.sort_by_key(|at| !is_same_kind(at));
         }
         for (tried, at) in candidates.iter().enumerate() {
-            match self.branch(union, *at, json, source, depth)? {
+            match self.encode_branch(union, *at, json, source, depth)? {
                 Ok(()) if source == Source::Default => return Ok(()),
                 Ok(()) => {
                     return self.check_one_record(union, &candidates[tried..], json, source, depth);
@@ -245,7 +253,7 @@ impl Encoder<'_> {
         let mut types = candidates.iter().map(|at| (*at, schema.get(union.branches[*at].type_id)));
         let Some((_, Type::Record(first, _))) = types.next() else { return Ok(()) };
         for (at, other) in types.filter(|(_, other)| matches!(other, Type::Record(..))) {
-            if self.branch(union, at, json, source, depth)?.is_ok() {
+            if self.encode_branch(union, at, json, source, depth)?.is_ok() {
                 let first = excerpt(&first.full);
                 let other = excerpt(other.label());
                 let expected = format!("a union wrapper such as {{\"{first}\": ...}}");
@@ -260,7 +268,7 @@ impl Encoder<'_> {
 
     /// Writes a branch, or nothing if the value does not match it. The outer error is an exceeded
     /// limit, which ends the search.
-    fn branch(
+    fn encode_branch(
         &mut self,
         union: &Union,
         at: usize,
@@ -270,7 +278,7 @@ impl Encoder<'_> {
     ) -> Result<Result> {
         let start = self.out.len();
         write_long(at as i64, self.out);
-        match self.value(union.branches[at].type_id, json, source, depth) {
+        match self.encode_value(union.branches[at].type_id, json, source, depth) {
             Err(error) if self.steps_left == 0 => Err(error),
             Err(error) => {
                 self.out.truncate(start);
@@ -368,7 +376,7 @@ fn embedded_json<'a>(json: &'a Json, source: Source) -> Option<Json<'a>> {
 
 /// Writes a value of a type that contains no other types. Returns `None` and writes nothing if it
 /// does not match.
-fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> Option<()> {
+fn write_scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> Option<()> {
     let cell = cell_text(json, source).map(str::trim);
     let number = numeral(json, source);
     let integer = |temporal: &Option<Temporal>| {

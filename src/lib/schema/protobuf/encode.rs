@@ -26,7 +26,7 @@ pub(super) fn encode(
     let json = Json::parse_data(json)?;
     let mut encoder = Encoder { types, out };
     if scalars == Scalars::Typed || json.members().is_empty() {
-        return encoder.message(message, &json, 0);
+        return encoder.encode_message(message, &json, 0);
     }
     let typed = json.members().iter().map(|(name, cell)| {
         match message.by_name.get(&**name).zip(cell.as_str()) {
@@ -36,7 +36,7 @@ pub(super) fn encode(
             None => (name.clone(), cell.clone()),
         }
     });
-    encoder.message(message, &Json::Object(typed.collect()), 0)
+    encoder.encode_message(message, &Json::Object(typed.collect()), 0)
 }
 
 /// Converts a CSV cell. An empty one leaves its field unset. Numbers can stay strings, as anywhere
@@ -62,7 +62,7 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    fn message(
+    fn encode_message(
         &mut self,
         message: &MessageType,
         json: &Json<'_>,
@@ -79,15 +79,17 @@ impl Encoder<'_> {
                     Json::Object(_) => 4,
                     Json::Array(_) => 5,
                 };
-                self.field(&message.fields[position], json, depth)
+                self.encode_field(&message.fields[position], json, depth)
             }
             (JsonForm::Unwrapped, _)
                 if json.members().is_empty() || message.fields[0].shape == Shape::Map =>
             {
-                self.field(&message.fields[0], json, depth)
+                self.encode_field(&message.fields[0], json, depth)
             }
-            (JsonForm::Any, _) if json.get(TYPE_URL).is_some() => self.any(message, json, depth),
-            (_, Json::Object(members)) => self.members(message, &mut members.iter(), depth),
+            (JsonForm::Any, _) if json.get(TYPE_URL).is_some() => {
+                self.encode_any(message, json, depth)
+            }
+            (_, Json::Object(members)) => self.encode_members(message, &mut members.iter(), depth),
             (JsonForm::Scalar(form), _) => {
                 let invalid = || {
                     let expected = format!("{} (such as {})", message.name, form.example());
@@ -102,7 +104,7 @@ impl Encoder<'_> {
         }
     }
 
-    fn members<'j>(
+    fn encode_members<'j>(
         &mut self,
         message: &MessageType,
         members: &mut dyn Iterator<Item = &'j Member<'j>>,
@@ -152,37 +154,43 @@ impl Encoder<'_> {
 
         for (position, json) in values {
             let field = &message.fields[position];
-            self.field(field, json, depth).map_err(|error| error.in_field(&field.name))?;
+            self.encode_field(field, json, depth).map_err(|error| error.in_field(&field.name))?;
         }
         self.out.extend(unknown);
         Ok(())
     }
 
-    fn field(&mut self, field: &Field, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+    fn encode_field(
+        &mut self,
+        field: &Field,
+        json: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let start = self.out.len();
         match (field.shape, json) {
-            (Shape::Optional | Shape::Required, _) => self.keyed(field, json, depth)?,
+            (Shape::Optional | Shape::Required, _) => self.encode_with_key(field, json, depth)?,
             (Shape::Implicit, _) => {
-                let content = self.key(field.number, field.wire_type);
-                self.value(field, json, depth)?;
+                let content = self.write_key(field.number, field.wire_type);
+                self.encode_value(field, json, depth)?;
                 self.omit_default(start, content);
             }
             (Shape::List, Json::Array(items)) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.keyed(field, item, depth).map_err(|error| error.in_item(index))?;
+                    self.encode_with_key(field, item, depth)
+                        .map_err(|error| error.in_item(index))?;
                 }
             }
             (Shape::PackedList, Json::Array(items)) => {
-                let content = self.key(field.number, WireType::LengthDelimited);
+                let content = self.write_key(field.number, WireType::LengthDelimited);
                 for (index, item) in items.iter().enumerate() {
-                    self.value(field, item, depth).map_err(|error| error.in_item(index))?;
+                    self.encode_value(field, item, depth).map_err(|error| error.in_item(index))?;
                 }
                 self.insert_length(content);
                 self.omit_default(start, content);
             }
             (Shape::Map, Json::Object(members)) => {
                 for (key, value) in members {
-                    self.map_entry(field, key, value, depth)
+                    self.encode_map_entry(field, key, value, depth)
                         .map_err(|error| error.in_field(key))?;
                 }
             }
@@ -194,7 +202,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn map_entry(
+    fn encode_map_entry(
         &mut self,
         map: &Field,
         key: &str,
@@ -202,30 +210,35 @@ impl Encoder<'_> {
         depth: usize,
     ) -> Result<(), DataError> {
         let entry = self.types.entry_of(map);
-        let content = self.key(map.number, WireType::LengthDelimited);
+        let content = self.write_key(map.number, WireType::LengthDelimited);
         let key = match key.parse() {
             Ok(flag) if entry.fields[0].kind == Kind::Bool => Json::Bool(flag),
             _ => Json::String(key.into()),
         };
-        self.keyed(&entry.fields[0], &key, depth)?;
-        self.keyed(&entry.fields[1], value, depth)?;
+        self.encode_with_key(&entry.fields[0], &key, depth)?;
+        self.encode_with_key(&entry.fields[1], value, depth)?;
         self.insert_length(content);
         Ok(())
     }
 
-    fn any(&mut self, any: &MessageType, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+    fn encode_any(
+        &mut self,
+        any: &MessageType,
+        json: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let url = json.get(TYPE_URL).unwrap_or(&Json::Null);
-        self.field(&any.fields[0], url, depth).map_err(|error| error.in_field(TYPE_URL))?;
+        self.encode_field(&any.fields[0], url, depth).map_err(|error| error.in_field(TYPE_URL))?;
 
         let start = self.out.len();
-        let content = self.key(2, WireType::LengthDelimited);
+        let content = self.write_key(2, WireType::LengthDelimited);
         let others: Vec<_> = json.members().iter().filter(|(name, _)| name != TYPE_URL).collect();
         match (url.as_str().and_then(|url| self.types.by_url(url)), &others[..]) {
             (Some(message), _) if message.form == JsonForm::Object => {
-                self.members(message, &mut others.iter().copied(), depth)?
+                self.encode_members(message, &mut others.iter().copied(), depth)?
             }
             (Some(message), [(name, value)]) if name == "value" => {
-                self.message(message, value, depth).map_err(|error| error.in_field(name))?
+                self.encode_message(message, value, depth).map_err(|error| error.in_field(name))?
             }
             (Some(message), _) => {
                 return Err(DataError::new(
@@ -253,15 +266,25 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn keyed(&mut self, field: &Field, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
-        self.key(field.number, field.wire_type);
-        self.value(field, json, depth)
+    fn encode_with_key(
+        &mut self,
+        field: &Field,
+        json: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), DataError> {
+        self.write_key(field.number, field.wire_type);
+        self.encode_value(field, json, depth)
     }
 
-    fn value(&mut self, field: &Field, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+    fn encode_value(
+        &mut self,
+        field: &Field,
+        json: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let start = self.out.len();
         match self.types.of(field) {
-            Some(message) => self.message(message, json, depth)?,
+            Some(message) => self.encode_message(message, json, depth)?,
             None => {
                 write_value(field, json, self.out).ok_or_else(|| field.mismatch(json.describe()))?
             }
@@ -275,7 +298,7 @@ impl Encoder<'_> {
     }
 
     /// Writes a field's key and returns where its content starts.
-    fn key(&mut self, number: u32, wire_type: WireType) -> usize {
+    fn write_key(&mut self, number: u32, wire_type: WireType) -> usize {
         encode_key(number, wire_type, self.out);
         self.out.len()
     }

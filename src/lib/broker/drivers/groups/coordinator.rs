@@ -178,11 +178,13 @@ impl Coordinator<GroupService> {
     /// Stops or restarts the session clock if the node's isolation has changed.
     pub(super) fn update_clock(&self, service: &GroupService) {
         if let Ok(mut state) = self.lock() {
-            self.now(service, &mut state.core);
+            self.advance_clock(service, &mut state.core);
         }
     }
 
-    pub(super) fn now(&self, service: &GroupService, core: &mut Core) -> Now {
+    /// Advances the coordinator's clock, and returns its time. While the coordinator is not active,
+    /// this also makes a sweep due.
+    pub(super) fn advance_clock(&self, service: &GroupService, core: &mut Core) -> Now {
         let now = service.now();
         let is_active = self.log.is_active();
         // Topics may be deleted during the isolation.
@@ -251,7 +253,7 @@ impl Coordinator<GroupService> {
             }
         }
 
-        let now = self.now(service, &mut state.core);
+        let now = self.advance_clock(service, &mut state.core);
         while let Some(event) = events.pop_front() {
             state.core.groups.step(now, event, &mut effects);
             for effect in effects.drain(..) {

@@ -121,7 +121,7 @@ impl Coordinator<GroupService> {
         core: &mut Core,
         step: impl FnOnce(&mut ShareGroups, &mut dyn Environment) -> R,
     ) -> R {
-        let now = self.now(service, core).tick;
+        let now = self.advance_clock(service, core).tick;
         let mut env = StepEnvironment {
             service,
             log: &self.log,

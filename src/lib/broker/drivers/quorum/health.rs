@@ -61,7 +61,7 @@ impl HealthCheck {
     /// A node with a full or failed disk can neither lead nor follow, and would block `acks=all`
     /// writes while it is in an ISR. If other brokers are active, it requests a controlled
     /// shutdown, and stays in it until the disk recovers or the node restarts.
-    pub fn intent(&mut self) -> Intent {
+    pub fn check_disk(&mut self) -> Intent {
         let image = self.metadata.image();
         let is_shutting_down = image
             .broker(self.metadata.node_id())
@@ -97,7 +97,7 @@ impl HealthCheck {
 
     /// Returns whether this node has been behind the controller without progress for too long. Logs
     /// when that starts and ends.
-    pub fn is_stalled(&mut self) -> bool {
+    pub fn detect_stall(&mut self) -> bool {
         let applied = self.metadata.applied();
         let is_behind = self.quorum.last_ack().is_some_and(|(_, index)| applied < index);
         let position = is_behind.then(|| (applied, self.partitions.watchdog().current()));

@@ -490,7 +490,7 @@ impl Lifecycle {
             // Send no heartbeats while the applier is stalled, so that the node is fenced.
             // Otherwise it would be assigned partitions that it never learns of, and would keep
             // leading those that have moved.
-            if health.is_stalled() {
+            if health.detect_stall() {
                 tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             }
@@ -502,7 +502,7 @@ impl Lifecycle {
             let role = self.quorum.roles.role();
             let sent = Instant::now();
             let before = silent_steps.load(Ordering::Relaxed);
-            let intent = health.intent();
+            let intent = health.check_disk();
             let request = async {
                 // After a pause, this node may wrongly believe that it is the controller and
                 // acknowledge its own heartbeat.

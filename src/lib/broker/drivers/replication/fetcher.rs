@@ -257,7 +257,7 @@ impl Fetcher {
     /// `false` if the fetcher should back off.
     async fn fetch(&mut self) -> bool {
         let limits = self.limits(self.replicator.metadata.config().replica_fetch_wait_ms);
-        let request = self.session.request(&self.fetchable, &self.changed, &limits);
+        let request = self.session.start_request(&self.fetchable, &self.changed, &limits);
         self.changed.clear();
         let replicator = Arc::clone(&self.replicator);
         let leader = self.leader;
@@ -385,7 +385,7 @@ impl Fetcher {
                             continue;
                         }
                     }
-                    self.session.served(key);
+                    self.session.mark_served(key);
                 }
 
                 let action = self

@@ -42,7 +42,8 @@ struct Permits {
 }
 
 impl Replicator {
-    /// Starts a task for each partition that needs repair, until dropped.
+    /// Starts a task for each partition that needs repair, until dropped. Also logs and counts the
+    /// files that were restored without a repair.
     pub(super) async fn repair_replicas(self: Arc<Self>) {
         let permits = Arc::new(Permits {
             scrubs: Semaphore::new(JOBS_MAX),
@@ -56,7 +57,10 @@ impl Replicator {
                     running.remove(&key);
                 }
             }
-            let damaged = self.partitions.spawn_blocking("log repair", needing_repair).await;
+            let damaged = self
+                .partitions
+                .spawn_blocking("log repair", report_restored_and_find_damaged)
+                .await;
             for partition in damaged.unwrap_or_default() {
                 let key = (partition.topic_id(), partition.tp().partition);
                 if running.insert(key) {
@@ -217,9 +221,9 @@ impl Replicator {
     }
 }
 
-/// Returns the partitions with suspect or damaged segments, and logs the files that were restored
-/// without a repair.
-fn needing_repair(partitions: &Partitions) -> Vec<Arc<Partition>> {
+/// Returns the partitions with suspect or damaged segments. Takes each log's list of files that
+/// were restored without a repair, and logs and counts them.
+fn report_restored_and_find_damaged(partitions: &Partitions) -> Vec<Arc<Partition>> {
     let mut found = Vec::new();
     for partition in partitions.activity().members(PartitionSet::Active) {
         let (needs_repair, restored) = partition

@@ -50,8 +50,8 @@ pub(super) struct FollowerSession {
 
 impl FollowerSession {
     /// Builds the next request: a full one if there is no session yet, otherwise one with only the
-    /// changes.
-    pub(super) fn request(
+    /// changes. Records its partitions as sent.
+    pub(super) fn start_request(
         &mut self,
         fetchable: &BTreeMap<Key, PartitionFetch>,
         changed: &BTreeSet<Key>,
@@ -124,7 +124,7 @@ impl FollowerSession {
     }
 
     /// Moves a partition that received records to the end of the fetch order.
-    pub(super) fn served(&mut self, key: Key) {
+    pub(super) fn mark_served(&mut self, key: Key) {
         self.order.served(key);
     }
 
@@ -253,7 +253,7 @@ mod tests {
     fn incremental_request_lists_only_changes() {
         let mut session = FollowerSession::default();
         let all: BTreeSet<Key> = (0..4).map(key).collect();
-        let first = session.request(&fetchable(&[(0, 5), (1, 6)]), &all, &limits());
+        let first = session.start_request(&fetchable(&[(0, 5), (1, 6)]), &all, &limits());
         assert_eq!(
             (first.session_id, first.session_epoch, named(&first)),
             (0, 0, vec![(0, 5), (1, 6)])
@@ -262,7 +262,7 @@ mod tests {
         assert!(
             session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
         );
-        let second = session.request(&fetchable(&[(0, 8), (1, 6), (2, 0)]), &all, &limits());
+        let second = session.start_request(&fetchable(&[(0, 8), (1, 6), (2, 0)]), &all, &limits());
         assert_eq!(
             (second.session_id, second.session_epoch, named(&second)),
             (9, 1, vec![(0, 8), (2, 0)])
@@ -270,7 +270,7 @@ mod tests {
         assert!(
             session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
         );
-        let third = session.request(&fetchable(&[(0, 8), (2, 0)]), &all, &limits());
+        let third = session.start_request(&fetchable(&[(0, 8), (2, 0)]), &all, &limits());
         assert_eq!((third.session_epoch, named(&third).len()), (2, 0));
         assert_eq!(
             third
@@ -288,22 +288,22 @@ mod tests {
         let mut session = FollowerSession::default();
         let both = fetchable(&[(0, 5), (1, 6)]);
         let all = (0..2).map(key).collect();
-        session.served(key(0));
+        session.mark_served(key(0));
         assert_eq!(named(&session.sessionless_request(&both, &limits())), [(1, 6), (0, 5)]);
         session.restart();
-        assert_eq!(named(&session.request(&both, &all, &limits())), [(1, 6), (0, 5)]);
+        assert_eq!(named(&session.start_request(&both, &all, &limits())), [(1, 6), (0, 5)]);
         assert!(
             session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
         );
-        session.request(&BTreeMap::new(), &all, &limits());
-        assert_eq!(named(&session.request(&both, &all, &limits())), [(1, 6), (0, 5)]);
+        session.start_request(&BTreeMap::new(), &all, &limits());
+        assert_eq!(named(&session.start_request(&both, &all, &limits())), [(1, 6), (0, 5)]);
     }
 
     #[test]
     fn lost_session_restarts_with_a_full_request() {
         let mut session = FollowerSession::default();
         let all: BTreeSet<Key> = (0..2).map(key).collect();
-        session.request(&fetchable(&[(0, 5)]), &all, &limits());
+        session.start_request(&fetchable(&[(0, 5)]), &all, &limits());
         assert!(
             session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
         );
@@ -312,7 +312,7 @@ mod tests {
             ..FetchResponse::default()
         };
         assert!(!session.handle_response(&gone));
-        let again = session.request(&fetchable(&[(0, 5)]), &BTreeSet::new(), &limits());
+        let again = session.start_request(&fetchable(&[(0, 5)]), &BTreeSet::new(), &limits());
         assert_eq!((again.session_id, again.session_epoch, named(&again)), (0, 0, vec![(0, 5)]));
     }
 }

@@ -61,7 +61,8 @@ impl ShareService {
         let Some(config) = config else { return Ok(i64::MAX) };
 
         let failed = |why: String| (config.topic.clone(), why);
-        let (topic, bytes_max) = self.dead_letter_topic(&image, &config).await.map_err(failed)?;
+        let (topic, bytes_max) =
+            self.find_or_create_topic(&image, &config).await.map_err(failed)?;
         let index = source.partition.tp().partition.get() % topic.partitions_count().max(1);
 
         let mut params = BatchParams {
@@ -101,7 +102,7 @@ impl ShareService {
 
     /// Returns the topic and its batch size limit if the group may write to it. Otherwise creates
     /// it, if that is allowed, for a retry.
-    async fn dead_letter_topic<'a>(
+    async fn find_or_create_topic<'a>(
         &self,
         image: &'a ClusterImage,
         config: &DeadLetterConfig,

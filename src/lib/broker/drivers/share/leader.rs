@@ -290,7 +290,7 @@ impl ShareLeader {
             if let Some(snapshot) = self.unstored() {
                 let sequence = snapshot.sequence;
                 self.execute(service, Some(snapshot)).await?;
-                self.stored(sequence);
+                self.mark_stored(sequence);
             }
             host::select! {
                 biased;
@@ -380,7 +380,7 @@ impl ShareLeader {
             .map(|loaded| loaded.partition.snapshot())
     }
 
-    fn stored(&self, sequence: i64) {
+    fn mark_stored(&self, sequence: i64) {
         let State { loaded: Some(loaded), queue, .. } = &mut *self.state.locked() else { return };
         let was_paused = loaded.stored_sequence < loaded.required_sequence;
         loaded.stored_sequence = sequence;

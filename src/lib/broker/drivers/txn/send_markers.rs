@@ -62,7 +62,8 @@ async fn send_once(
     marking: &TxnMarkers,
     remaining: &mut BTreeSet<TopicPartition>,
 ) {
-    let by_leader = by_leader(&service.runtime.metadata.image(), &coordinator.log, remaining);
+    let by_leader =
+        prune_and_group_by_leader(&service.runtime.metadata.image(), &coordinator.log, remaining);
     let marker = |topics| marker(coordinator, marking, topics);
     let mut local = None;
     let mut remote = Vec::new();
@@ -90,8 +91,8 @@ async fn send_once(
     }
 }
 
-/// Groups the remaining partitions by leader. A deleted partition is dropped, and one without a
-/// leader waits.
+/// Groups the remaining partitions by leader. A deleted partition is removed from `remaining`, and
+/// one without a leader waits.
 ///
 /// A new coordinator can run before the image that elected it is published. An older image may lack
 /// a new topic, or have its predecessor of the same name, so nothing is sent until then.
@@ -99,7 +100,7 @@ async fn send_once(
 /// Each partition is identified by topic id and leader epoch. A marker can be delayed while a retry
 /// is written elsewhere. If the producer keeps its epoch, nothing else prevents the late marker
 /// from ending its next transaction.
-fn by_leader(
+fn prune_and_group_by_leader(
     image: &ClusterImage,
     log: &CoordinatorLog,
     remaining: &mut BTreeSet<TopicPartition>,
@@ -226,7 +227,7 @@ mod tests {
             [(published.next(), 2, 0), (published, 1, 1)]
         {
             let mut remaining = BTreeSet::from([unknown.clone(), partition.tp().clone()]);
-            let requests = by_leader(
+            let requests = prune_and_group_by_leader(
                 &node.image(),
                 &CoordinatorLog::new(partition.clone(), epoch),
                 &mut remaining,
@@ -256,10 +257,14 @@ mod tests {
             own.marks(None).expect("this node is the leader").leader_epoch,
         );
         for to in [own, node.partition_of_group("g").expect("this node is the leader")] {
-            let current = by_leader(&node.image(), &log, &mut BTreeSet::from([to.tp().clone()]))
-                .remove(&node.id())
-                .expect("goes here")
-                .remove(0);
+            let current = prune_and_group_by_leader(
+                &node.image(),
+                &log,
+                &mut BTreeSet::from([to.tp().clone()]),
+            )
+            .remove(&node.id())
+            .expect("goes here")
+            .remove(0);
             let of_another_topic =
                 RequestTopic { topic_id: Uuid::from_random([1; 16]), ..current.clone() };
             let of_another_epoch = RequestTopic {
