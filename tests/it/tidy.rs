@@ -4,6 +4,7 @@ mod broker;
 mod cycles;
 mod flags;
 mod folds;
+mod host;
 mod imports;
 mod json_paths;
 mod lexer;
@@ -16,26 +17,28 @@ use self::lexer::blank;
 /// A file of module X may name `crate::Y` only if X's row lists Y. The modules between `log` and
 /// `txn` do not import each other.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
-    ("types", &[]),
-    ("os", &["types"]),
+    ("host", &[]),
+    ("types", &["host"]),
+    ("os", &["host", "types"]),
     ("wire", &["types"]),
     ("config", &["types"]),
     ("access", &["types"]),
     ("fault", &["types", "wire"]),
     ("schema", &["types"]),
-    ("log", &["types", "os", "wire", "config"]),
+    ("log", &["host", "types", "os", "wire", "config"]),
     ("replica", &["types", "config"]),
-    ("raft", &["types", "os", "wire", "config"]),
+    ("raft", &["host", "types", "os", "wire", "config"]),
     ("controller", &["types", "wire", "config", "access"]),
     ("group", &["types", "wire", "config", "access"]),
     ("txn", &["types", "wire", "config"]),
     ("share", &["types", "wire", "config"]),
     ("partition", &["types", "os", "wire", "log", "replica", "controller"]),
     ("inspect", &["types", "os", "wire", "log", "raft"]),
-    ("client", &["types", "os", "wire", "config", "access"]),
+    ("client", &["host", "types", "os", "wire", "config", "access"]),
     (
         "broker",
         &[
+            "host",
             "types",
             "os",
             "wire",
@@ -61,6 +64,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
+            "host",
+            "fault",
+            "inspect",
+            "client",
+            "broker",
             "types",
             "os",
             "wire",
@@ -98,7 +106,8 @@ const BINARY_ORDER: &[&str] = &[
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
 /// Modules in which futures may be awaited.
-const ASYNC: &[&str] = &["client", "broker", "cluster", "toolkit", "http", "registry", "console"];
+const ASYNC: &[&str] =
+    &["host", "sim", "client", "broker", "cluster", "toolkit", "http", "registry", "console"];
 /// Parts of names that exist only on some systems. `.ci/macos` finds any others, but takes minutes.
 const SYSTEM_SPECIFIC: &[&str] = &[
     "target_os",

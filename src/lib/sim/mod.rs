@@ -1,4 +1,6 @@
-//! A deterministic simulation of a whole cluster on one thread. It runs the production partition
+//! Deterministic simulations of a cluster on one thread; see `README.md`. `servers` runs whole nodes.
+//!
+//! The other files form the simulation of the state machines. It runs the production partition
 //! driver, logs, Raft quorum, controller and coordinator state machines. A seed decides all
 //! network, disk, clock and process faults, and checkers verify the invariants.
 //!

@@ -168,9 +168,8 @@ impl Injector {
 
     /// Prefers the controller, whose faults have the most effects.
     fn choose_node(&self) -> Machine {
-        let current = self.world.nodes.most_current();
-        match current.and_then(|node| node.quorum.roles.role().leader) {
-            Some(controller) if chance(40) => machine_of(controller),
+        match self.world.nodes.controller() {
+            Some(controller) if chance(40) => controller,
             Some(_) | None => choose(&self.world.plan.nodes()),
         }
     }

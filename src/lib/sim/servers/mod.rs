@@ -15,6 +15,7 @@
 //! | `containment.rs` | The check that a fault does not spread to healthy nodes |
 //! | `convergence.rs` | The checks of the nodes' metadata and files after the recovery |
 //! | `log.rs` | The nodes' log, and panics |
+//! | `tests.rs`, `scenarios/` | The seeds and planted bugs; scripted runs |
 
 mod containment;
 mod convergence;
@@ -24,6 +25,7 @@ mod nodes;
 mod operator;
 mod plan;
 mod run;
+mod scenarios;
 mod tests;
 mod workloads;
 mod world;

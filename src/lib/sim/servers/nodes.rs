@@ -19,7 +19,7 @@ use crate::sim::report::Invariant;
 use crate::types::files::QUORUM;
 
 use super::containment::Impact;
-use super::plan::{CLIENT_PORT, INTERNAL_PORT, Plan, id_of, millis};
+use super::plan::{CLIENT_PORT, INTERNAL_PORT, Plan, id_of, machine_of, millis};
 use super::world::{World, lock};
 
 /// How long a graceful shutdown may take before the process is killed.
@@ -93,6 +93,11 @@ impl Nodes {
     pub fn most_current(&self) -> Option<Arc<Node>> {
         let nodes = self.0.keys().filter_map(|machine| self.opened(*machine));
         nodes.max_by_key(|node| node.metadata.applied())
+    }
+
+    /// Returns the controller, according to the most current node.
+    pub fn controller(&self) -> Option<Machine> {
+        self.most_current()?.quorum.roles.role().leader.map(machine_of)
     }
 
     pub fn record_full_disk(&self, machine: Machine) {

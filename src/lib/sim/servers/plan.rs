@@ -82,6 +82,32 @@ impl Plan {
         }
     }
 
+    /// A plan for a script, in which all nodes vote.
+    pub fn without_faults(nodes_count: u8) -> Plan {
+        Plan {
+            nodes_count,
+            voters_count: nodes_count,
+            partitions_count: 1,
+            timeouts: Timeouts {
+                election: Duration::from_millis(500),
+                broker_session: Duration::from_secs(6),
+                replica_lag: Duration::from_secs(3),
+                replica_socket: Duration::from_secs(5),
+                group_session: Duration::from_secs(4),
+                request: Duration::from_secs(3),
+            },
+            faults: Vec::new(),
+            faults_at_once: 0,
+            operations: Vec::new(),
+            workloads: Vec::new(),
+            fault_phase: Duration::ZERO,
+            group_protocol: GroupProtocol::Classic,
+            window_bytes: 4 << 20,
+            snapshot_bytes: 20 << 20,
+            flushes_appends: false,
+        }
+    }
+
     pub fn nodes(&self) -> Vec<Machine> {
         (1..=self.nodes_count).map(Machine).collect()
     }
