@@ -3,6 +3,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI16, Ordering};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -13,7 +14,7 @@ use crate::host::net::{TcpListener, TcpStream};
 use crate::types::Uuid;
 use crate::wire::api::ApiKey;
 use crate::wire::api::k00_produce::{
-    ProduceResponse, ResponsePartitionResponse, ResponseTopic as ProducedTopic,
+    ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic as ProducedTopic,
 };
 use crate::wire::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, ResponsePartition as ListedPartition,
@@ -43,6 +44,7 @@ use crate::wire::codec::{Reader, Wire, Writer};
 use crate::wire::consumer_protocol::Subscription;
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, write_response_header};
+use crate::wire::records::BatchView;
 
 /// Chooses the error code for a request, given all requests received so far, including this one.
 /// `None` delays the response, and the script is called again when the next request arrives.
@@ -62,6 +64,7 @@ pub(super) struct FakeBroker {
     /// The time that ListOffsets takes.
     list_offsets_delay: Duration,
     received: watch::Sender<Vec<ApiKey>>,
+    last_producer_epoch: AtomicI16,
 }
 
 impl FakeBroker {
@@ -97,6 +100,7 @@ impl FakeBroker {
             versions,
             list_offsets_delay,
             received: watch::Sender::default(),
+            last_producer_epoch: AtomicI16::new(-1),
         });
         let serving = Arc::clone(&broker);
         tokio::spawn(async move {
@@ -177,6 +181,17 @@ impl FakeBroker {
         }
     }
 
+    fn record_producer_epoch(&self, request: &ProduceRequest) {
+        let records = request.topic_data[0].partition_data[0].records.bytes().expect("has records");
+        let batch = BatchView::first(records).expect("a batch");
+        self.last_producer_epoch.store(batch.header().producer_epoch, Ordering::Relaxed);
+    }
+
+    /// Returns the producer epoch of the first batch of the last Produce request.
+    pub(super) fn last_producer_epoch(&self) -> i16 {
+        self.last_producer_epoch.load(Ordering::Relaxed)
+    }
+
     fn write_response(
         &self,
         api: ApiKey,
@@ -226,6 +241,7 @@ impl FakeBroker {
                 .put(v, out);
             }
             ApiKey::Produce => {
+                self.record_producer_epoch(&ProduceRequest::get(v, input).expect("a request"));
                 let partition = ResponsePartitionResponse { error_code, ..<_>::default() };
                 let topic = ProducedTopic {
                     name: "t".to_owned(),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::RecordMetadata;
 use super::batch::{Batch, Identity};
 use super::send_state::PartitionSendState;
-use super::sender::{AfterFailure, IdentityState, Sender};
+use super::sender::{AfterFailure, IdentityState, Renewal, Sender};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{ClientError, lock};
@@ -65,7 +65,7 @@ impl Sender {
                 ),
             }
             if self.send_state(&tp).is_acknowledged_past_gap() {
-                self.renew();
+                self.renew(Renewal::NewId);
             }
         }
     }
@@ -150,7 +150,7 @@ impl Sender {
                 if self.identity != IdentityState::None && self.transactions.is_none() =>
             {
                 // The broker has lost the producer state, or considers the epoch outdated.
-                self.renew();
+                self.renew(Renewal::NewId);
                 self.retry(tp, batch, failure(), false);
             }
             code if is_retriable(code) => {
@@ -225,7 +225,7 @@ impl Sender {
     fn fail(&mut self, tp: &TopicPartition, batch: Batch, failure: ClientError) {
         self.on_failure(tp, &failure);
         if batch.in_doubt {
-            self.renew();
+            self.renew(Renewal::NextEpoch);
         } else {
             self.send_state(tp).record_gap(batch.sequence);
         }
@@ -280,7 +280,7 @@ impl Sender {
 
     fn current_identity(&self) -> Option<Identity> {
         match &self.identity {
-            IdentityState::Valid(identity) | IdentityState::Stale(identity) => Some(*identity),
+            IdentityState::Valid(identity) | IdentityState::Stale(identity, _) => Some(*identity),
             IdentityState::None | IdentityState::Needed | IdentityState::Requested => None,
         }
     }

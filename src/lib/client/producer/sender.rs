@@ -95,8 +95,18 @@ pub(super) enum IdentityState {
     /// InitProducerId is in flight.
     Requested,
     Valid(Identity),
-    /// The id is replaced once nothing is in flight and no batch is in doubt.
-    Stale(Identity),
+    /// The id or its epoch is replaced once nothing is in flight and no batch is in doubt.
+    Stale(Identity, Renewal),
+}
+
+/// How an idempotent producer restarts its sequences, from the weaker to the stronger way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Renewal {
+    /// The next epoch of the same id (KIP-360), after a batch has failed in doubt. If that batch
+    /// reaches the leader after later records, its old epoch gets it rejected.
+    NextEpoch,
+    /// A new id, because a broker has lost the state of this one or has rejected it.
+    NewId,
 }
 
 #[derive(Default)]
@@ -263,7 +273,7 @@ impl Sender {
     fn needs_identity(&self) -> bool {
         match &self.identity {
             IdentityState::Needed => true,
-            IdentityState::Stale(_) => self.is_settled(),
+            IdentityState::Stale(..) => self.is_settled(),
             IdentityState::None | IdentityState::Requested | IdentityState::Valid(_) => false,
         }
     }
@@ -280,6 +290,12 @@ impl Sender {
             return;
         }
         if !self.needs_identity() {
+            return;
+        }
+        if let IdentityState::Stale(identity, Renewal::NextEpoch) = self.identity
+            && let Some(epoch) = identity.epoch.checked_add(1).filter(|epoch| *epoch < i16::MAX)
+        {
+            self.adopt_identity(Identity { epoch, ..identity });
             return;
         }
 
@@ -521,7 +537,7 @@ impl Sender {
         let (identity, only_in_doubt) = match &self.identity {
             IdentityState::None => (None, false),
             IdentityState::Valid(identity) => (Some(*identity), false),
-            IdentityState::Stale(identity) => (Some(*identity), true),
+            IdentityState::Stale(identity, _) => (Some(*identity), true),
             IdentityState::Needed | IdentityState::Requested => return Next::Later,
         };
         let linger = self.accumulator.config.linger;
@@ -750,8 +766,11 @@ impl Sender {
         for batch in &expired {
             send_state.record_gap(batch.sequence);
         }
-        let must_renew =
-            expired.iter().any(|batch| batch.in_doubt) || send_state.is_acknowledged_past_gap();
+        let renewal = if send_state.is_acknowledged_past_gap() {
+            Some(Renewal::NewId)
+        } else {
+            expired.iter().any(|batch| batch.in_doubt).then_some(Renewal::NextEpoch)
+        };
         // Unsent batches have no sequence, so they leave no gap.
         let unsent = send_state
             .queue
@@ -766,8 +785,8 @@ impl Sender {
             self.on_failure(tp, &batch_error);
             batch.finish(tp, Err(batch_error), &self.accumulator, &mut *self.on_delivery);
         }
-        if must_renew {
-            self.renew();
+        if let Some(renewal) = renewal {
+            self.renew(renewal);
         }
     }
 
@@ -791,14 +810,18 @@ impl Sender {
         }
     }
 
-    /// Marks the producer id for replacement. A transactional producer gets a new epoch when its
-    /// transaction ends.
-    pub(super) fn renew(&mut self) {
+    /// Marks the producer id or its epoch for replacement. A transactional producer gets a new epoch
+    /// when its transaction ends.
+    pub(super) fn renew(&mut self, renewal: Renewal) {
         if self.transactions.is_some() {
             return;
         }
-        if let IdentityState::Valid(identity) = self.identity {
-            self.identity = IdentityState::Stale(identity);
+        match &mut self.identity {
+            IdentityState::Valid(identity) => {
+                self.identity = IdentityState::Stale(*identity, renewal)
+            }
+            IdentityState::Stale(_, due) => *due = renewal.max(*due),
+            IdentityState::None | IdentityState::Needed | IdentityState::Requested => (),
         }
     }
 

@@ -135,12 +135,12 @@ async fn response_is_matched_after_its_topic_left_the_metadata() {
 /// The next leader may have the failed batch, so it would drop new records that reused the
 /// sequences.
 #[tokio::test]
-async fn inconclusive_failure_replaces_the_producer_id() {
-    const ERRORS: [(ErrorCode, usize); 4] = [
-        (ErrorCode::NotLeaderOrFollower, 2),
-        (ErrorCode::KafkaStorageError, 3),
-        (ErrorCode::UnknownTopicOrPartition, 4),
-        (ErrorCode::NotEnoughReplicas, 4),
+async fn inconclusive_failure_raises_the_producer_epoch() {
+    const ERRORS: [(ErrorCode, i16); 4] = [
+        (ErrorCode::NotLeaderOrFollower, 1),
+        (ErrorCode::KafkaStorageError, 2),
+        (ErrorCode::UnknownTopicOrPartition, 3),
+        (ErrorCode::NotEnoughReplicas, 3),
     ];
     // Every other batch is rejected.
     let script: Script = |api, received| {
@@ -154,10 +154,10 @@ async fn inconclusive_failure_replaces_the_producer_id() {
     let broker = FakeBroker::start(script).await;
     let producer = Producer::new(&broker.client(|config| config.producer.retries = 0), |_| ());
     let mut writer = producer.topic(&name()).await.expect("exists");
-    for (code, identities) in ERRORS {
+    for (code, epochs_raised) in ERRORS {
         assert_eq!(writer.send(&NewRecord::default()).await.expect_err("fails").code(), Some(code));
         writer.send(&NewRecord::default()).await.expect("delivered");
-        assert_eq!(broker.received(ApiKey::InitProducerId), identities, "{code}");
+        assert_eq!(broker.last_producer_epoch(), epochs_raised, "{code}");
     }
 }
 

@@ -230,7 +230,7 @@ fn acknowledgement_after_a_gap_replaces_the_producer_id() {
     assert_eq!(sender.identity, IdentityState::Valid(IDENTITY));
     // The broker had lost the producer state.
     sender.on_response(response_with(ErrorCode::None), second);
-    assert_eq!(sender.identity, IdentityState::Stale(IDENTITY));
+    assert_eq!(sender.identity, IdentityState::Stale(IDENTITY, Renewal::NewId));
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 //! timeout costs it nothing.
 
 mod busy_loops;
+mod late_requests;
 
 use std::sync::Arc;
 
