@@ -4,7 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
-/// A fault that a release had, and that a simulation can put back.
+/// A deliberate bug. A release had each of the first four.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlantedBug {
     /// Raft accepts a proposal that was decided in an earlier term, or on an older image.
@@ -17,6 +17,10 @@ pub enum PlantedBug {
     /// Every ISR change makes a follower send an extra fetch, which waits behind its requests to
     /// the controller.
     ExtraFetchAfterIsrChange,
+    /// A new group coordinator does not replay its log.
+    GroupLogNotReplayed,
+    /// A transaction completes as soon as one of its partitions has the marker.
+    OneMarkerEnough,
 }
 
 thread_local! {

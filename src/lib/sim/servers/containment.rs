@@ -1,5 +1,5 @@
 //! Checks that a fault does not spread: a healthy node is neither isolated nor removed from an ISR
-//! because another node is slow.
+//! because another node is slow, and a controller that stops hands over its role.
 //!
 //! A cluster that breaks this rule still recovers and loses nothing, so no other check notices.
 
@@ -14,6 +14,7 @@ use crate::host::simulated::Machine;
 use crate::sim::report::Invariant;
 use crate::types::{BrokerId, LeaderEpoch, TopicId};
 
+use super::convergence;
 use super::plan::machine_of;
 use super::world::{World, lock};
 
@@ -84,6 +85,23 @@ impl Drop for Disturbance<'_> {
     }
 }
 
+/// Returns whether a controller that stops now must hand over its role: the cluster is healthy, and
+/// no node has had a fault lately.
+pub fn must_hand_over(world: &World, controller: Machine) -> bool {
+    let Some(node) = world.nodes.serving(controller) else { return false };
+    let roles = &node.quorum.roles;
+    roles.role().i_lead
+        && roles.members().voters.len() > 1
+        && convergence::check_metadata(world).is_ok()
+        && is_quiet(world)
+}
+
+/// Returns whether no node has had a fault lately.
+pub fn is_quiet(world: &World) -> bool {
+    let nodes = world.plan.nodes();
+    nodes.into_iter().all(|node| world.disturbances.worst(node, SETTLING_TIME).is_none())
+}
+
 /// Runs the checks until dropped.
 pub async fn watch(world: Arc<World>) {
     let mut watcher = Watcher { world, image: Arc::default(), followed_since: BTreeMap::new() };
@@ -118,9 +136,7 @@ impl Watcher {
         let has_other_fault = [Impact::SlowController, Impact::SlowDisk, Impact::Severe]
             .into_iter()
             .any(|impact| world.disturbances.has_had(faulty, impact, window));
-        let changes_voters =
-            world.plan.operations.contains(&super::operator::Operation::ChangeVoters);
-        if has_other_fault || changes_voters || session < SESSION_MIN_FOR_HANDOVER {
+        if has_other_fault || session < SESSION_MIN_FOR_HANDOVER {
             return;
         }
 
@@ -180,6 +196,11 @@ impl Watcher {
                     let now = (partition.leader_epoch, Instant::now());
                     let known =
                         self.followed_since.entry((node.id(), topic.id, index)).or_insert(now);
+                    if partition.leader_epoch < known.0 {
+                        let details =
+                            format!("the leader epoch of {}-{index} has gone back", topic.name);
+                        self.world.violate(Invariant::SameMetadata, details);
+                    }
                     if known.0 != partition.leader_epoch {
                         *known = now;
                     }
@@ -196,7 +217,7 @@ impl Watcher {
         let worst = |id| self.world.disturbances.worst(machine_of(id), window);
         let is_active = self.image.broker(follower).is_some_and(Broker::is_active);
         is_active
-            && followed_for >= timeouts.replica_lag + SETTLING_TIME
+            && followed_for >= timeouts.replica_lag + SETTLING_TIME / 2
             && worst(follower).is_none()
             && worst(leader) < Some(Impact::HungDisk)
     }

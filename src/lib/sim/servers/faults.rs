@@ -5,9 +5,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::fault::{FaultSpec, store};
 use crate::host::JoinSet;
 use crate::host::simulated::{Machine, MachineState, network};
+use crate::types::BrokerId;
 
 use super::containment::Impact;
 use super::convergence;
@@ -38,6 +41,8 @@ pub enum Fault {
     ResetConnections,
     OneWayPartition,
     Isolation,
+    /// Each controller in turn is cut off until another is elected.
+    ControllerChurn,
     RetriableErrors,
     Pause,
     Starvation,
@@ -63,6 +68,7 @@ impl Fault {
         Fault::ResetConnections,
         Fault::OneWayPartition,
         Fault::Isolation,
+        Fault::ControllerChurn,
         Fault::RetriableErrors,
         Fault::Pause,
         Fault::Starvation,
@@ -80,6 +86,52 @@ impl Fault {
     ];
 }
 
+/// One fault of a plan.
+#[derive(Clone, Copy, Debug)]
+pub struct Injection {
+    fault: Fault,
+    /// The node, unless the fault goes to the controller, whose faults have the most effects.
+    node: Machine,
+    prefers_controller: bool,
+    duration: Duration,
+    /// The longest delay, for a fault that adds delays.
+    strength: Duration,
+    /// The time until the next fault may begin.
+    pause: Duration,
+}
+
+impl Injection {
+    pub fn draw(fault: Fault, nodes_count: u8) -> Injection {
+        Injection {
+            fault,
+            node: Machine(number(1..=nodes_count.into()) as u8),
+            prefers_controller: chance(40),
+            duration: millis(50..=choose(&[500, 3_000, 12_000])),
+            strength: millis(5..=choose(&[50, 500, 4_000])),
+            pause: millis(0..=choose(&[100, 1_000, 3_000])),
+        }
+    }
+
+    /// Draws a machine that stays slow. Every other fault then meets a cluster under stress.
+    pub fn draw_lasting(nodes_count: u8) -> Injection {
+        let fault = choose(&[
+            Fault::Delay,
+            Fault::Starvation,
+            Fault::SlowComputation,
+            Fault::SlowComputation,
+            Fault::SlowDisk,
+            Fault::SlowDisk,
+            Fault::HungDisk,
+        ]);
+        Injection {
+            duration: FOREVER,
+            prefers_controller: chance(80),
+            strength: millis(100..=choose(&[1_000, 5_000])),
+            ..Injection::draw(fault, nodes_count)
+        }
+    }
+}
+
 struct Injector {
     world: Arc<World>,
     /// The nodes that have a backup.
@@ -93,22 +145,33 @@ pub async fn inject(world: Arc<World>) {
     let injector =
         Arc::new(Injector { world, backups: Mutex::default(), restoring: Default::default() });
     let world = &injector.world;
+    let mut lasting = JoinSet::new();
+    if let Some(injection) = world.plan.lasting {
+        lasting.spawn(Arc::clone(&injector).inject(injection));
+    }
+
     let mut active = JoinSet::new();
-    while !world.has_reached(Phase::Recovery) {
-        active.spawn(Arc::clone(&injector).inject(choose(&world.plan.faults)));
+    for injection in &world.plan.injections {
+        if world.has_reached(Phase::Recovery) {
+            break;
+        }
+        active.spawn(Arc::clone(&injector).inject(*injection));
         if active.len() >= world.plan.faults_at_once {
             active.join_next().await;
         }
-        world.sleep_during_faults(millis(0..=choose(&[100, 1_000, 3_000]))).await;
+        world.sleep_during_faults(injection.pause).await;
     }
-    while active.join_next().await.is_some() {}
+    active.join_all().await;
+    lasting.join_all().await;
 }
 
 impl Injector {
-    async fn inject(self: Arc<Self>, fault: Fault) {
-        let node = self.choose_node();
-        let duration = millis(50..=choose(&[500, 3_000, 12_000]));
-        let strength = millis(5..=choose(&[50, 500, 4_000]));
+    async fn inject(self: Arc<Self>, injection: Injection) {
+        let Injection { fault, duration, strength, .. } = injection;
+        let node = match self.world.nodes.controller() {
+            Some(controller) if injection.prefers_controller => controller,
+            Some(_) | None => injection.node,
+        };
         tracing::info!("fault {fault:?} on node {} for {duration:?}, up to {strength:?}", node.0);
         match fault {
             Fault::Delay => self.delay(node, strength, duration).await,
@@ -116,6 +179,7 @@ impl Injector {
             Fault::ResetConnections => self.reset_connections(node),
             Fault::OneWayPartition => self.partition_one_way(node, duration).await,
             Fault::Isolation => self.isolate(node, duration).await,
+            Fault::ControllerChurn => self.churn_controllers(duration).await,
             Fault::RetriableErrors => self.fail_requests(duration).await,
             Fault::Pause => {
                 self.degrade(node, Impact::Severe, duration, |state, on| state.is_paused = on)
@@ -164,14 +228,6 @@ impl Injector {
             Fault::RestoredCluster => self.restore_cluster().await,
         }
         tracing::info!("fault {fault:?} on node {} has ended", node.0);
-    }
-
-    /// Prefers the controller, whose faults have the most effects.
-    fn choose_node(&self) -> Machine {
-        match self.world.nodes.controller() {
-            Some(controller) if chance(40) => controller,
-            Some(_) | None => choose(&self.world.plan.nodes()),
-        }
     }
 
     fn other_machines(&self, node: Machine) -> Vec<Machine> {
@@ -246,6 +302,17 @@ impl Injector {
         self.block(links.collect(), duration).await;
     }
 
+    async fn churn_controllers(&self, duration: Duration) {
+        let end = Instant::now() + duration;
+        let election = self.world.plan.timeouts.election;
+        while Instant::now() < end && !self.world.has_reached(Phase::Recovery) {
+            if let Some(controller) = self.world.nodes.controller() {
+                self.isolate(controller, 2 * election).await;
+            }
+            self.world.sleep_during_faults(election).await;
+        }
+    }
+
     async fn block(&self, links: Vec<(Machine, Machine)>, duration: Duration) {
         tracing::info!("blocking {links:?}");
         let mut disturbances = Vec::new();
@@ -301,11 +368,14 @@ impl Injector {
         self.world.sleep_during_faults(duration).await;
     }
 
+    fn voters(&self) -> Option<BTreeSet<BrokerId>> {
+        Some(self.world.nodes.most_current()?.quorum.roles.members().voters)
+    }
+
     /// Returns whether the cluster must survive the loss of any one disk now.
     fn is_redundant(&self) -> bool {
-        let Some(node) = self.world.nodes.most_current() else { return false };
-        let has_three_voters = node.quorum.roles.members().voters.len() >= 3;
-        has_three_voters && convergence::check_metadata(&self.world).is_ok()
+        self.voters().is_some_and(|voters| voters.len() >= 3)
+            && convergence::check_metadata(&self.world).is_ok()
     }
 
     async fn replace_disk(&self, node: Machine, duration: Duration) {
@@ -347,14 +417,18 @@ impl Injector {
     async fn restore_cluster(&self) {
         let Ok(_restoring) = self.restoring.try_lock() else { return };
         let mut nodes = shuffled(self.world.plan.nodes());
-        let Some(current) = self.world.nodes.most_current() else { return };
-        let voters = current.quorum.roles.members().voters;
-        drop(current);
+        let no_changes = self.world.changing_voters.lock().await;
+        let Some(voters) = self.voters() else { return };
         nodes.sort_by_key(|node| voters.iter().any(|voter| machine_of(*voter) == *node));
         for node in &nodes {
             self.back_up(*node).await;
             self.world.sleep_during_faults(millis(0..=1_500)).await;
+            // The last backup must be that of a voter.
+            if self.voters().is_some_and(|now| now != voters) {
+                return;
+            }
         }
+        drop(no_changes);
         self.world.sleep_during_faults(millis(0..=3_000)).await;
         if self.world.has_reached(Phase::Recovery) {
             return;

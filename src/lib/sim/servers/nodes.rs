@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::broker::{ClusterConfig, Node, Server, ServerConfig};
@@ -18,7 +19,7 @@ use crate::os::remove_tree;
 use crate::sim::report::Invariant;
 use crate::types::files::QUORUM;
 
-use super::containment::Impact;
+use super::containment::{self, Impact};
 use super::plan::{CLIENT_PORT, INTERNAL_PORT, Plan, id_of, machine_of, millis};
 use super::world::{World, lock};
 
@@ -150,19 +151,40 @@ pub async fn keep_running(world: Arc<World>, machine: Machine) {
             request = requests.recv() => request.expect("the world has a sender"),
         };
 
-        let _disturbance = world.disturbances.begin(machine, Impact::Severe);
         if request.shutdown == Shutdown::Graceful {
-            let _ = stop.send(());
-            if let Ok(Ok(Some(reason))) = timeout(STOP_TIMEOUT, &mut process).await {
-                handle_exit(&world, machine, &reason);
-            }
+            stop_gracefully(&world, machine, stop, process).await;
         }
+        let _disturbance = world.disturbances.begin(machine, Impact::Severe);
         crash(&world, machine, request.shutdown).await;
 
         let (ends, ended) = oneshot::channel();
         let _ = request.begun.send(Outage { data: data_dir(&world, machine), _ends: ends });
         let _ = ended.await;
         machine.change(|state| state.is_off = false);
+    }
+}
+
+/// Returns when the process has ended, or has had its time.
+async fn stop_gracefully(
+    world: &World,
+    machine: Machine,
+    stop: oneshot::Sender<()>,
+    process: JoinHandle<Option<String>>,
+) {
+    let mut must_hand_over = containment::must_hand_over(world, machine);
+    let node = world.nodes.serving(machine);
+    let _disturbance =
+        if must_hand_over { None } else { Some(world.disturbances.begin(machine, Impact::Severe)) };
+    let _ = stop.send(());
+    let exit = timeout(STOP_TIMEOUT, process).await;
+
+    must_hand_over &= containment::is_quiet(world);
+    if must_hand_over && node.is_some_and(|node| node.quorum.roles.role().i_lead) {
+        let details = format!("controller {} has stopped without a handover", machine.0);
+        world.violate(Invariant::Containment, details);
+    }
+    if let Ok(Ok(Some(reason))) = exit {
+        handle_exit(world, machine, &reason);
     }
 }
 

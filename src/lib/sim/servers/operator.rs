@@ -7,7 +7,8 @@ use crate::client::{Admin, AlterConfig, AlterOp, ClientError, ConfigResource, Ne
 use crate::sim::report::Invariant;
 use crate::types::{BrokerId, TopicId, TopicName};
 
-use super::plan::{chance, choose, id_of, millis, number, shuffled};
+use super::containment::Impact;
+use super::plan::{chance, choose, id_of, machine_of, millis, number, shuffled};
 use super::world::{Phase, World, retry};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,7 +54,7 @@ pub async fn operate(world: Arc<World>) {
         created: BTreeMap::new(),
         deleted: Vec::new(),
     };
-    let pause_ms_max = choose(&[300, 3_000]);
+    let pause_ms_max = choose(&[100, 500, 3_000]);
     while !world.has_reached(Phase::Recovery) && !world.plan.operations.is_empty() {
         let operation = choose(&world.plan.operations);
         let result = operator.perform(operation).await;
@@ -112,9 +113,12 @@ impl Operator {
         Ok(())
     }
 
+    /// Sets a list that has no effect. Long ones make a lagging node need a snapshot.
     async fn alter_config(&self) -> Result<(), ClientError> {
-        let value = number(2_000_000..=3_000_000).to_string();
-        let change = AlterConfig { name: "max.message.bytes".to_owned(), op: AlterOp::Set(value) };
+        let replicas =
+            (0..number(1..=choose(&[3, 3_500]))).map(|index| format!("{}:1", 1_000 + index));
+        let name = "follower.replication.throttled.replicas".to_owned();
+        let change = AlterConfig { name, op: AlterOp::Set(replicas.collect::<Vec<_>>().join(",")) };
         self.admin.alter_configs(&ConfigResource::topic("events"), &[change], false).await
     }
 
@@ -138,7 +142,9 @@ impl Operator {
     }
 
     async fn change_voters(&self) -> Result<(), ClientError> {
+        let Ok(_changing) = self.world.changing_voters.try_lock() else { return Ok(()) };
         let node = choose(&self.shuffled_brokers());
+        let _disturbance = self.world.disturbances.begin(machine_of(node), Impact::Severe);
         let quorum = self.admin.describe_quorum().await?;
         if quorum.voters.iter().any(|voter| voter.id == node) {
             tracing::info!("removing voter {node}");

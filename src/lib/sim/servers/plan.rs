@@ -8,22 +8,27 @@ use crate::config::Settings;
 use crate::host::simulated::{Machine, with_random};
 use crate::types::BrokerId;
 
-use super::faults::Fault;
+use super::faults::{Fault, Injection};
 use super::operator::Operation;
 use super::workloads::Workload;
+
+/// More than any fault phase has time for.
+const INJECTIONS_COUNT: usize = 100;
 
 pub const CLIENT_PORT: u16 = 9092;
 pub const INTERNAL_PORT: u16 = 9093;
 
-#[derive(Debug)]
 pub struct Plan {
     pub nodes_count: u8,
     /// The first nodes are the initial voters.
     pub voters_count: u8,
     pub partitions_count: i32,
     pub timeouts: Timeouts,
-    pub faults: Vec<Fault>,
+    /// The faults in order. The fault phase ends before the last ones.
+    pub injections: Vec<Injection>,
     pub faults_at_once: usize,
+    /// A fault that lasts for the whole fault phase, beside the others.
+    pub lasting: Option<Injection>,
     pub operations: Vec<Operation>,
     pub workloads: Vec<Workload>,
     pub fault_phase: Duration,
@@ -49,12 +54,15 @@ pub struct Timeouts {
 impl Plan {
     pub fn draw() -> Plan {
         let nodes_count = choose(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]);
-        let mut faults = subset(Fault::ALL, choose(&[15, 30, 60]));
+        let mut faults = subset(Fault::ALL, choose(&[5, 15, 30, 60]));
         faults.push(choose(Fault::ALL));
         // A power loss and a lost disk together may lose acknowledged records.
         if faults.contains(&Fault::ReplacedDisk) || faults.contains(&Fault::RestoredNode) {
             faults.retain(|fault| *fault != Fault::PowerLoss);
         }
+        let injections =
+            (0..INJECTIONS_COUNT).map(|_| Injection::draw(choose(&faults), nodes_count)).collect();
+        let lasting = Injection::draw_lasting(nodes_count);
         let mut workloads = subset(Workload::OPTIONAL, 40);
         workloads.push(Workload::Records);
 
@@ -64,14 +72,15 @@ impl Plan {
             partitions_count: choose(&[1, 2, 3, 4]),
             timeouts: Timeouts {
                 election: millis(200..=600),
-                broker_session: millis(2_500..=7_000),
-                replica_lag: millis(1_000..=4_000),
+                broker_session: millis(2_500..=8_000),
+                replica_lag: millis(800..=choose(&[1_500, 4_000])),
                 replica_socket: millis(1_500..=6_000),
                 group_session: millis(2_000..=5_000),
                 request: millis(1_000..=4_000),
             },
-            faults,
+            injections,
             faults_at_once: choose(&[1, 2, 2, 4]),
+            lasting: chance(35).then_some(lasting),
             operations: subset(Operation::ALL, 50),
             workloads,
             fault_phase: millis(5_000..=25_000),
@@ -96,8 +105,9 @@ impl Plan {
                 group_session: Duration::from_secs(4),
                 request: Duration::from_secs(3),
             },
-            faults: Vec::new(),
+            injections: Vec::new(),
             faults_at_once: 0,
+            lasting: None,
             operations: Vec::new(),
             workloads: Vec::new(),
             fault_phase: Duration::ZERO,
@@ -106,6 +116,16 @@ impl Plan {
             snapshot_bytes: 20 << 20,
             flushes_appends: false,
         }
+    }
+
+    pub fn log(&self) {
+        let Plan {
+            nodes_count, voters_count, partitions_count, window_bytes, snapshot_bytes, ..
+        } = self;
+        let Plan { timeouts, operations, workloads, group_protocol, flushes_appends, .. } = self;
+        tracing::info!(nodes_count, voters_count, partitions_count, window_bytes, snapshot_bytes);
+        tracing::info!(?operations, ?workloads, ?group_protocol, flushes_appends);
+        tracing::info!("{timeouts:?}");
     }
 
     pub fn nodes(&self) -> Vec<Machine> {

@@ -13,9 +13,9 @@ use crate::host::simulated::probes::{self, Branch, PlantedBug};
 use crate::host::simulated::{self, network};
 use crate::host::{self, JoinSet};
 use crate::os::{disk_space, sys};
+use crate::partition::planted::{self, DriverBug};
 use crate::sim::report::{Invariant, Violation};
 
-use super::containment::Impact;
 use super::plan::{Plan, millis};
 use super::world::{Phase, World};
 use super::{containment, convergence, faults, log, nodes, operator, workloads};
@@ -38,15 +38,22 @@ pub struct Outcome {
     pub kept_all_data: bool,
 }
 
-/// Runs the plan that `seed` draws.
-pub fn run(seed: u64, bug: Option<PlantedBug>) -> Outcome {
+/// A bug that a run puts into all nodes.
+#[derive(Clone, Copy, Debug)]
+pub enum Bug {
+    Broker(PlantedBug),
+    Partition(DriverBug),
+}
+
+/// Runs the plan that the low 32 bits of `seed` draw. The high bits vary only how it plays out.
+pub fn run(seed: u64, bug: Option<Bug>) -> Outcome {
     simulate(seed, bug, Plan::draw, phases)
 }
 
 /// Runs `script` until it returns or an invariant is violated.
 pub fn simulate<F: Future<Output = ()> + Send + 'static>(
     seed: u64,
-    bug: Option<PlantedBug>,
+    bug: Option<Bug>,
     plan: fn() -> Plan,
     script: fn(Arc<World>) -> F,
 ) -> Outcome {
@@ -58,11 +65,14 @@ pub fn simulate<F: Future<Output = ()> + Send + 'static>(
     let path = dir.path().to_owned();
     let main = move || async move {
         let _log = log::capture(level.unwrap_or(Level::INFO));
-        if let Some(bug) = bug {
-            bug.plant();
+        match bug {
+            Some(Bug::Broker(bug)) => bug.plant(),
+            Some(Bug::Partition(bug)) => planted::plant(Some(bug)),
+            None => (),
         }
         let world = Arc::new(World::new(plan(), path));
-        tracing::info!("{:?}", world.plan);
+        world.plan.log();
+        simulated::with_random(|random| *random = fastrand::Rng::with_seed(!seed));
         host::select! {
             _ = host::spawn(script(Arc::clone(&world))) => (),
             () = world.violated() => (),
@@ -72,15 +82,20 @@ pub fn simulate<F: Future<Output = ()> + Send + 'static>(
         }
         outcome_of(&world)
     };
-    simulated::run(seed, main).expect("only the tasks of a run can panic")
+    simulated::run(seed & u64::from(u32::MAX), main).expect("only the tasks of a run can panic")
 }
 
 fn outcome_of(world: &World) -> Outcome {
     let panic =
         log::first_panic().map(|details| Violation { invariant: Invariant::NodesStayUp, details });
+    let log = log::take().replace(&*world.dir.to_string_lossy(), "");
+    // Only an entry of an earlier release may need this repair.
+    let repair = log.lines().find(|line| line.contains("event=metadata_repaired"));
+    let repair = repair
+        .map(|line| Violation { invariant: Invariant::SameMetadata, details: line.to_owned() });
     Outcome {
-        violation: panic.or(world.take_violation()),
-        log: log::take().replace(&*world.dir.to_string_lossy(), ""),
+        violation: panic.or(repair).or(world.take_violation()),
+        log,
         trace_hash: simulated::trace_hash(),
         simulated_time: simulated::elapsed(),
         branches: probes::reached(),
@@ -129,7 +144,6 @@ async fn phases(world: Arc<World>) {
 pub async fn start(world: &Arc<World>) {
     network::set_window(world.plan.window_bytes);
     for machine in world.plan.nodes() {
-        drop(world.disturbances.begin(machine, Impact::Severe));
         host::spawn(nodes::keep_running(Arc::clone(world), machine));
         sleep(millis(0..=200)).await;
     }

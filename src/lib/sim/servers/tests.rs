@@ -5,22 +5,29 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::host::simulated::probes::{Branch, PlantedBug};
+use crate::partition::planted::DriverBug;
 use crate::sim::report::Invariant;
 use crate::sim::seeds::requested_seeds;
 
-use super::run::run;
+use super::run::{Bug, run};
 
 /// The seeds to run unless `KLOG_SIM_SEEDS` is set.
 const DEFAULT_SEEDS: Range<u64> = 0..12;
 
-/// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a
-/// search; the test prints the new one.
-const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
-    (PlantedBug::UnfencedProposal, Invariant::NodesStayUp, 0),
-    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 0),
-    (PlantedBug::HandoverMissed, Invariant::Containment, 0),
-    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 0),
+/// Each bug, the invariant that it must violate, and a seed that finds it.
+const PLANTED: &[(Bug, Invariant, u64)] = &[
+    (Bug::Broker(PlantedBug::UnfencedProposal), Invariant::SameMetadata, 0),
+    (Bug::Broker(PlantedBug::SilentConnectionKept), Invariant::Liveness, 0),
+    (Bug::Broker(PlantedBug::HandoverMissed), Invariant::Containment, 0),
+    (Bug::Broker(PlantedBug::ExtraFetchAfterIsrChange), Invariant::Containment, 0),
+    (Bug::Broker(PlantedBug::GroupLogNotReplayed), Invariant::GroupOwnership, 0),
+    (Bug::Broker(PlantedBug::OneMarkerEnough), Invariant::Atomicity, 0),
+    (Bug::Partition(DriverBug::ProgressOffByOne), Invariant::Durability, 0),
+    (Bug::Partition(DriverBug::TombstonesRemovedEarly), Invariant::Compaction, 0),
 ];
+/// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
+/// a seed plays out, but not its plan.
+const VARIATIONS_COUNT: u64 = 60;
 
 #[test]
 fn invariants_hold_1_of_2() {
@@ -88,21 +95,46 @@ fn a_seed_replays_the_same_events() {
     }
 }
 
-/// The general workload finds each bug. A seed counts only if it passes without the bug.
+/// The general workload finds each bug.
 #[test]
 fn planted_bugs_are_found() {
-    let only = std::env::var("KLOG_SIM_BUG").ok();
+    let mut missed = Vec::new();
     for &(bug, expected, known_seed) in PLANTED {
-        if only.as_ref().is_some_and(|name| *name != format!("{bug:?}")) {
-            continue;
+        let plan = known_seed & u64::from(u32::MAX);
+        let variations = (0..VARIATIONS_COUNT).map(|variation| variation << 32 | plan);
+        match std::iter::once(known_seed).chain(variations).find(|seed| finds(bug, expected, *seed))
+        {
+            Some(seed) => eprintln!("{bug:?}: seed {seed}"),
+            None => missed.push(bug),
         }
-        let mut seeds = std::iter::once(known_seed).chain(requested_seeds().unwrap_or(0..2_000));
-        let found = seeds.find(|seed| is_found(bug, expected, *seed));
-        assert!(found.is_some(), "{bug:?} never violated {expected:?}");
     }
+    assert!(missed.is_empty(), "search for new seeds of {missed:?}; see CONTRIBUTING.md");
 }
 
-fn is_found(bug: PlantedBug, expected: Invariant, seed: u64) -> bool {
+/// Prints each seed that finds the bug in `KLOG_SIM_BUG`, and how many variations of it do.
+#[test]
+#[ignore = "a tool for updating PLANTED"]
+fn search_for_a_planted_bug() {
+    const SAMPLES_COUNT: u64 = 8;
+    let name = std::env::var("KLOG_SIM_BUG").expect("KLOG_SIM_BUG names a bug");
+    let planted = PLANTED.iter().find(|(bug, ..)| format!("{bug:?}").contains(&name));
+    let &(bug, expected, _) = planted.expect("PLANTED has the bug");
+    for seed in requested_seeds().unwrap_or(0..2_000) {
+        if !finds(bug, expected, seed) {
+            continue;
+        }
+        let variations = (1..=SAMPLES_COUNT).map(|variation| variation << 32 | seed);
+        let found_count = variations.filter(|seed| finds(bug, expected, *seed)).count();
+        eprintln!("{bug:?}: seed {seed}, and {found_count} of {SAMPLES_COUNT} variations");
+        if found_count as u64 >= SAMPLES_COUNT / 4 {
+            return;
+        }
+    }
+    panic!("no plan finds {bug:?} reliably");
+}
+
+/// A seed counts only if it passes without the bug.
+fn finds(bug: Bug, expected: Invariant, seed: u64) -> bool {
     let Some(violation) = run(seed, Some(bug)).violation else { return false };
     eprintln!("{bug:?}, seed {seed}: {violation}");
     violation.invariant == expected && run(seed, None).violation.is_none()

@@ -37,6 +37,8 @@ pub struct World {
     pub dir: PathBuf,
     pub nodes: Nodes,
     pub disturbances: Disturbances,
+    /// Held while the voters change, and while all nodes are backed up.
+    pub changing_voters: tokio::sync::Mutex<()>,
     phase: watch::Sender<Phase>,
     violation: watch::Sender<Option<Violation>>,
     may_have_lost_data: AtomicBool,
@@ -50,6 +52,7 @@ impl World {
             plan,
             dir,
             disturbances: Disturbances::default(),
+            changing_voters: tokio::sync::Mutex::default(),
             phase: watch::Sender::new(Phase::Start),
             violation: watch::Sender::new(None),
             may_have_lost_data: AtomicBool::new(false),

@@ -6,6 +6,8 @@ use bytes::Bytes;
 
 use crate::broker::drivers::coordinators::CoordinatorLog;
 use crate::group::{EndTransaction, GroupCoordinatorConfig, GroupRecord, Groups, Record};
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::share::ShareGroups;
 use crate::types::WallMs;
 use crate::wire::codec::DecodeError;
@@ -23,6 +25,10 @@ pub(super) fn load_groups(
 ) -> Option<(Groups, ShareGroups)> {
     let mut groups = Groups::new(config);
     let mut share = ShareGroups::new(log.end()?.get());
+    #[cfg(test)]
+    if PlantedBug::GroupLogNotReplayed.is_planted() {
+        return Some((groups, share));
+    }
     let restore_epoch = service.runtime.metadata.image().annotations().restore_epoch;
     log.replay(&service.runtime, |batch, key, value| {
         // The members in a restored snapshot have mostly exited, and a new member would have to

@@ -8,6 +8,8 @@ use std::time::Duration;
 use crate::broker::drivers::coordinators::{Coordinator, CoordinatorLog};
 use crate::client::peer::PeerConnectionClass;
 use crate::controller::ClusterImage;
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::txn::{Event, Protocol, TxnMarkers, TxnResult};
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::k27_write_txn_markers::{
@@ -43,6 +45,10 @@ pub(super) async fn write(
             }
             if coordinator.log.is_active() {
                 send_once(&service, &coordinator, &marking, &mut remaining).await;
+            }
+            #[cfg(test)]
+            if PlantedBug::OneMarkerEnough.is_planted() && remaining != marking.partitions {
+                remaining.clear();
             }
             if remaining.is_empty() {
                 coordinator.drive(&service, Event::Marked(marking.id, marking.producer));
