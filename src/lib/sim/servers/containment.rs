@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::broker::Node;
 use crate::controller::{Broker, ClusterImage};
 use crate::host::simulated::Machine;
 use crate::sim::report::Invariant;
+use crate::types::limits::DISK_STALL_MIN;
 use crate::types::{BrokerId, LeaderEpoch, TopicId};
 
 use super::convergence;
@@ -21,7 +23,9 @@ use super::world::{World, lock};
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a node may take to reconnect and catch up, beyond its timeouts.
 const SETTLING_TIME: Duration = Duration::from_secs(4);
-/// How long the applier must stall before a controller hands over, and an election's margin.
+/// How long a handover may take once it is due.
+const HANDOVER_TIME_MAX: Duration = Duration::from_millis(1_500);
+/// A shorter session can expire before a stalled controller has handed over.
 const SESSION_MIN_FOR_HANDOVER: Duration = Duration::from_millis(5_500);
 
 /// How much a fault may affect the other nodes, from least to most.
@@ -63,7 +67,7 @@ impl Disturbances {
     }
 
     /// Returns the worst fault that a machine has had within the last `window`.
-    fn worst(&self, machine: Machine, window: Duration) -> Option<Impact> {
+    pub fn worst(&self, machine: Machine, window: Duration) -> Option<Impact> {
         let periods = lock(&self.0);
         let recent = periods.iter().filter(|period| {
             period.machine == machine && period.end.is_none_or(|end| Instant::now() < end + window)
@@ -104,42 +108,49 @@ pub fn is_quiet(world: &World) -> bool {
 
 /// Runs the checks until dropped.
 pub async fn watch(world: Arc<World>) {
-    let mut watcher = Watcher { world, image: Arc::default(), followed_since: BTreeMap::new() };
+    let mut watcher = Watcher {
+        world,
+        image: Arc::default(),
+        index: 0,
+        followed_since: BTreeMap::new(),
+        stalled: None,
+    };
     loop {
         sleep(CHECK_INTERVAL).await;
         // After a restore, a node can follow either of two histories.
         if watcher.world.may_have_lost_data() {
             return;
         }
-        watcher.check_isolation();
-        watcher.check_isrs();
+        watcher.check_hung_disk();
+        watcher.check_partitions();
     }
 }
 
 struct Watcher {
     world: Arc<World>,
+    /// The newest metadata so far, and its index.
     image: Arc<ClusterImage>,
+    index: u64,
     /// Since when each node has known the current leader epoch of each partition.
     followed_since: BTreeMap<(BrokerId, TopicId, usize), (LeaderEpoch, Instant)>,
+    /// Since when the node whose disk hangs has been the controller without applying an entry.
+    stalled: Option<Instant>,
 }
 
 impl Watcher {
-    /// If the only recent fault is the hung disk of one node, and the other voters are a majority,
-    /// they keep or elect a controller in time.
-    fn check_isolation(&self) {
+    /// If the only recent fault is the hung disk of one node, the other voters keep or get a
+    /// controller that works.
+    fn check_hung_disk(&mut self) {
+        let Some(faulty) = self.only_node_with_hung_disk() else {
+            self.stalled = None;
+            return;
+        };
+        self.check_handover(faulty);
+
         let world = &self.world;
-        let session = world.plan.timeouts.broker_session;
-        let window = session + SETTLING_TIME;
-        let mut disturbed = world.plan.nodes();
-        disturbed.retain(|node| world.disturbances.worst(*node, window).is_some());
-        let [faulty] = disturbed[..] else { return };
-        let has_other_fault = [Impact::SlowController, Impact::SlowDisk, Impact::Severe]
-            .into_iter()
-            .any(|impact| world.disturbances.has_had(faulty, impact, window));
-        if has_other_fault || session < SESSION_MIN_FOR_HANDOVER {
+        if world.plan.timeouts.broker_session < SESSION_MIN_FOR_HANDOVER {
             return;
         }
-
         for machine in world.plan.nodes().into_iter().filter(|machine| *machine != faulty) {
             let Some(node) = world.nodes.serving(machine) else { continue };
             if node.quorum.is_cut_off() && node.quorum.roles.members().voters.len() >= 3 {
@@ -152,10 +163,53 @@ impl Watcher {
         }
     }
 
-    fn check_isrs(&mut self) {
+    fn only_node_with_hung_disk(&self) -> Option<Machine> {
+        let disturbances = &self.world.disturbances;
+        let window = self.world.plan.timeouts.broker_session + SETTLING_TIME;
+        let mut disturbed = self.world.plan.nodes();
+        disturbed.retain(|node| disturbances.worst(*node, window).is_some());
+        let [faulty] = disturbed[..] else { return None };
+        let mut other_impacts =
+            [Impact::SlowController, Impact::SlowDisk, Impact::Severe].into_iter();
+        let has_other_fault =
+            other_impacts.any(|impact| disturbances.has_had(faulty, impact, window));
+        (!has_other_fault).then_some(faulty)
+    }
+
+    fn check_handover(&mut self, faulty: Machine) {
+        let world = &self.world;
+        let is_stalled_controller = |node: Arc<Node>| {
+            let newest = world.nodes.most_current().map(|other| other.metadata.applied());
+            node.quorum.roles.role().i_lead
+                && node.quorum.roles.members().voters.len() >= 3
+                && Some(node.metadata.applied()) < newest
+        };
+        if !faulty.state().is_disk_hung
+            || !world.nodes.serving(faulty).is_some_and(is_stalled_controller)
+        {
+            self.stalled = None;
+            return;
+        }
+
+        let since = *self.stalled.get_or_insert_with(Instant::now);
+        let stall_timeout = (world.plan.timeouts.broker_session / 2).max(DISK_STALL_MIN);
+        if since.elapsed() > stall_timeout + HANDOVER_TIME_MAX {
+            let details =
+                format!("controller {} has not handed over, though its disk hangs", faulty.0);
+            world.violate(Invariant::Containment, details);
+        }
+    }
+
+    /// Checks each change of a partition since the last call. Its epochs must increase.
+    fn check_partitions(&mut self) {
         self.track_epochs();
         let Some(current) = self.world.nodes.most_current() else { return };
-        let before = std::mem::replace(&mut self.image, current.image());
+        let snapshot = current.metadata.watch().borrow().clone();
+        if snapshot.index <= self.index {
+            return;
+        }
+        self.index = snapshot.index;
+        let before = std::mem::replace(&mut self.image, snapshot.image);
         if Arc::ptr_eq(&before, &self.image) {
             return;
         }
@@ -165,6 +219,16 @@ impl Watcher {
             for (index, (old, new)) in
                 old_topic.partitions.iter().zip(&topic.partitions).enumerate()
             {
+                let is_later = new.partition_epoch > old.partition_epoch
+                    && new.leader_epoch >= old.leader_epoch;
+                let is_same = new.partition_epoch == old.partition_epoch
+                    && new.leader == old.leader
+                    && new.isr == old.isr;
+                if !is_later && !is_same {
+                    let details = format!("{}-{index} went from {old:?} to {new:?}", topic.name);
+                    self.world.violate(Invariant::SameMetadata, details);
+                }
+
                 let Some(leader) = new.leader else { continue };
                 if old.leader_epoch != new.leader_epoch || old.replicas != new.replicas {
                     continue;
@@ -196,11 +260,7 @@ impl Watcher {
                     let now = (partition.leader_epoch, Instant::now());
                     let known =
                         self.followed_since.entry((node.id(), topic.id, index)).or_insert(now);
-                    if partition.leader_epoch < known.0 {
-                        let details =
-                            format!("the leader epoch of {}-{index} has gone back", topic.name);
-                        self.world.violate(Invariant::SameMetadata, details);
-                    }
+
                     if known.0 != partition.leader_epoch {
                         *known = now;
                     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join;
 use tokio::time::Instant;
 
 use crate::fault::{FaultSpec, store};
@@ -41,7 +42,8 @@ pub enum Fault {
     ResetConnections,
     OneWayPartition,
     Isolation,
-    /// Each controller in turn is cut off until another is elected.
+    /// Each controller in turn is cut off until another is elected, while one node is slow to
+    /// decide. An overloaded machine has both effects.
     ControllerChurn,
     RetriableErrors,
     Pause,
@@ -62,6 +64,16 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// The faults that can last for a whole fault phase.
+    pub const LASTING: &[Fault] = &[
+        Fault::Delay,
+        Fault::Starvation,
+        Fault::SlowComputation,
+        Fault::SlowComputation,
+        Fault::SlowDisk,
+        Fault::SlowDisk,
+        Fault::HungDisk,
+    ];
     pub const ALL: &[Fault] = &[
         Fault::Delay,
         Fault::StalledConnections,
@@ -113,16 +125,7 @@ impl Injection {
     }
 
     /// Draws a machine that stays slow. Every other fault then meets a cluster under stress.
-    pub fn draw_lasting(nodes_count: u8) -> Injection {
-        let fault = choose(&[
-            Fault::Delay,
-            Fault::Starvation,
-            Fault::SlowComputation,
-            Fault::SlowComputation,
-            Fault::SlowDisk,
-            Fault::SlowDisk,
-            Fault::HungDisk,
-        ]);
+    pub fn draw_lasting(fault: Fault, nodes_count: u8) -> Injection {
         Injection {
             duration: FOREVER,
             prefers_controller: chance(80),
@@ -179,7 +182,13 @@ impl Injector {
             Fault::ResetConnections => self.reset_connections(node),
             Fault::OneWayPartition => self.partition_one_way(node, duration).await,
             Fault::Isolation => self.isolate(node, duration).await,
-            Fault::ControllerChurn => self.churn_controllers(duration).await,
+            Fault::ControllerChurn => {
+                join(
+                    self.churn_controllers(duration),
+                    self.slow_computation(node, duration, duration),
+                )
+                .await;
+            }
             Fault::RetriableErrors => self.fail_requests(duration).await,
             Fault::Pause => {
                 self.degrade(node, Impact::Severe, duration, |state, on| state.is_paused = on)
@@ -191,12 +200,7 @@ impl Injector {
                 };
                 self.degrade(node, Impact::Severe, duration, starve).await;
             }
-            Fault::SlowComputation => {
-                let slow_down = |state: &mut MachineState, on| {
-                    state.computation_max = if on { 2 * strength } else { Duration::ZERO };
-                };
-                self.degrade(node, Impact::SlowController, duration, slow_down).await;
-            }
+            Fault::SlowComputation => self.slow_computation(node, 2 * strength, duration).await,
             Fault::SlowDisk => {
                 let slow_down = |state: &mut MachineState, on| {
                     state.disk_latency_max = if on { strength } else { Duration::ZERO };
@@ -248,6 +252,13 @@ impl Injector {
         node.change(|state| set(state, true));
         self.world.sleep_during_faults(duration).await;
         node.change(|state| set(state, false));
+    }
+
+    async fn slow_computation(&self, node: Machine, longest: Duration, duration: Duration) {
+        let slow_down = |state: &mut MachineState, on| {
+            state.computation_max = if on { longest } else { Duration::ZERO };
+        };
+        self.degrade(node, Impact::SlowController, duration, slow_down).await;
     }
 
     async fn delay(&self, node: Machine, delay_max: Duration, duration: Duration) {

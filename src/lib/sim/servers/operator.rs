@@ -1,7 +1,9 @@
 //! Changes that an operator makes through the admin client while the faults last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use tokio::time::Instant;
 
 use crate::client::{Admin, AlterConfig, AlterOp, ClientError, ConfigResource, NewTopic, Topics};
 use crate::sim::report::Invariant;
@@ -42,6 +44,8 @@ struct Operator {
     created: BTreeMap<TopicName, Option<TopicId>>,
     /// The ids of the topics whose deletion was confirmed.
     deleted: Vec<TopicId>,
+    /// The names that a late request may still delete.
+    deletions_in_doubt: BTreeSet<TopicName>,
 }
 
 /// Acts until the recovery begins. At the end, checks that the confirmed changes have lasted.
@@ -53,6 +57,7 @@ pub async fn operate(world: Arc<World>) {
         admin,
         created: BTreeMap::new(),
         deleted: Vec::new(),
+        deletions_in_doubt: BTreeSet::new(),
     };
     let pause_ms_max = choose(&[100, 500, 3_000]);
     while !world.has_reached(Phase::Recovery) && !world.plan.operations.is_empty() {
@@ -66,7 +71,8 @@ pub async fn operate(world: Arc<World>) {
     let cluster = retry("get the metadata", || client.metadata(Topics::All)).await;
     for (name, id) in &operator.created {
         let found = cluster.topics.get(name);
-        if found.is_none_or(|topic| id.is_some() && topic.id != *id) {
+        let is_lost = found.is_none_or(|topic| id.is_some() && topic.id != *id);
+        if is_lost && !operator.deletions_in_doubt.contains(name) {
             world.violate_data(Invariant::SameMetadata, format!("topic {name} is lost"));
         }
     }
@@ -106,20 +112,30 @@ impl Operator {
     async fn delete_topic(&mut self) -> Result<(), ClientError> {
         let name = scratch_topic();
         let id = self.created.remove(&name).flatten();
-        for (_, result) in self.admin.delete_topics(&[name]).await? {
+        let started = Instant::now();
+        let results = self.admin.delete_topics(std::slice::from_ref(&name)).await;
+        if self.world.may_have_sent_twice(started) {
+            self.deletions_in_doubt.insert(name);
+        }
+        for (_, result) in results? {
             result?;
             self.deleted.extend(id);
         }
         Ok(())
     }
 
-    /// Sets a list that has no effect. Long ones make a lagging node need a snapshot.
+    /// Sets a list that has no effect. A series of long ones makes a lagging node need a snapshot.
     async fn alter_config(&self) -> Result<(), ClientError> {
-        let replicas =
-            (0..number(1..=choose(&[3, 3_500]))).map(|index| format!("{}:1", 1_000 + index));
-        let name = "follower.replication.throttled.replicas".to_owned();
-        let change = AlterConfig { name, op: AlterOp::Set(replicas.collect::<Vec<_>>().join(",")) };
-        self.admin.alter_configs(&ConfigResource::topic("events"), &[change], false).await
+        let (changes_count, entries_count) = if chance(10) { (12, 3_500) } else { (1, 3) };
+        for _ in 0..changes_count {
+            let first = number(1_000..=5_000);
+            let replicas: Vec<String> =
+                (first..first + entries_count).map(|partition| format!("{partition}:1")).collect();
+            let name = "follower.replication.throttled.replicas".to_owned();
+            let change = AlterConfig { name, op: AlterOp::Set(replicas.join(",")) };
+            self.admin.alter_configs(&ConfigResource::topic("events"), &[change], false).await?;
+        }
+        Ok(())
     }
 
     /// Moves or reorders the replicas of one partition, or cancels its reassignment.

@@ -62,11 +62,11 @@ impl Plan {
         }
         let injections =
             (0..INJECTIONS_COUNT).map(|_| Injection::draw(choose(&faults), nodes_count)).collect();
-        let lasting = Injection::draw_lasting(nodes_count);
+        let lasting = Injection::draw_lasting(choose(Fault::LASTING), nodes_count);
         let mut workloads = subset(Workload::OPTIONAL, 40);
         workloads.push(Workload::Records);
 
-        Plan {
+        let mut plan = Plan {
             nodes_count,
             voters_count: choose(&[nodes_count, nodes_count.min(3), nodes_count.min(3), 1]),
             partitions_count: choose(&[1, 2, 3, 4]),
@@ -88,7 +88,15 @@ impl Plan {
             window_bytes: choose(&[4 << 10, 64 << 10, 4 << 20]),
             snapshot_bytes: choose(&[2 << 10, 20 << 20]),
             flushes_appends: chance(20),
+        };
+
+        // One fault alone must not spread, and that can be checked only while no other follows.
+        if chance(12) {
+            let fault = choose(&[Fault::HungDisk, Fault::HungDisk, Fault::SlowDisk]);
+            plan.injections.clear();
+            plan.lasting = Some(Injection::draw_lasting(fault, nodes_count));
         }
+        plan
     }
 
     /// A plan for a script, in which all nodes vote.

@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{Client, ClientConfig};
 use crate::host::simulated::{self, Machine};
@@ -19,6 +19,8 @@ use super::plan::Plan;
 
 /// The number of the first machine that is not a node.
 const FIRST_CLIENT_MACHINE: u8 = 10;
+/// A call that takes no longer has needed only one attempt.
+const PROMPT_RESPONSE_MAX: Duration = Duration::from_millis(15);
 /// The pause before a failed step of a client is repeated.
 pub const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -112,6 +114,15 @@ impl World {
 
     pub fn may_have_lost_data(&self) -> bool {
         self.may_have_lost_data.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether a client's call that began at `started`, and has just ended, may have left an
+    /// abandoned request in the network or in a node's socket.
+    pub fn may_have_sent_twice(&self, started: Instant) -> bool {
+        let elapsed = started.elapsed();
+        let mut machines = self.plan.nodes().into_iter().chain(simulated::current_machine());
+        elapsed > PROMPT_RESPONSE_MAX
+            && machines.any(|machine| self.disturbances.worst(machine, elapsed).is_some())
     }
 
     pub fn new_client_machine(&self) -> Machine {

@@ -1,5 +1,5 @@
-//! Scripted runs of whole nodes. Each reproduces one situation, whatever the seed, and waiting for a
-//! timeout costs it nothing.
+//! Scripted runs of whole nodes. Each reproduces one situation, whatever the seed. Waiting for a
+//! timeout costs nothing.
 
 mod busy_loops;
 mod late_requests;

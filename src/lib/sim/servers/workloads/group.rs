@@ -29,8 +29,8 @@ struct History {
     processed: BTreeSet<(PartitionIndex, Offset)>,
     /// The highest offset of each partition whose commit was confirmed.
     confirmed: BTreeMap<PartitionIndex, Offset>,
-    /// The commits that failed or were sent again. The network may still deliver such a request
-    /// after later ones, and the protocol has no way to reject it.
+    /// The commits that were under way during a fault of the network or of a node. An abandoned
+    /// attempt may arrive after later commits, and the protocol has no way to reject it.
     in_doubt: BTreeSet<(PartitionIndex, Offset)>,
     is_done: bool,
 }
@@ -54,6 +54,7 @@ pub async fn run(world: Arc<World>) {
 
     if !world.may_have_lost_data() {
         let commits = retry("read the commits", || read_commits(&client)).await;
+
         check(&world, &lock(&history), &commits);
     }
 }
@@ -85,15 +86,38 @@ async fn consume(
 ) -> Result<(), ClientError> {
     let leaves_at = Instant::now() + millis(500..=20_000);
     let stays = || Instant::now() < leaves_at || world.has_reached(Phase::End);
+    let committed_before = lock(history).confirmed.clone();
     consumer.subscribe(&[topic_name(EVENTS)]).await?;
     while stays() && !lock(history).is_done {
         match consumer.poll(POLL_TIMEOUT).await? {
-            Some(Event::Records(fetched)) => process(world, consumer, &fetched, history).await,
+            Some(Event::Records(fetched)) => {
+                check_position(world, &fetched, &committed_before, history);
+                process(world, consumer, &fetched, history).await;
+            }
             Some(Event::Failed { error, .. }) => return Err(error),
             Some(_) | None => (),
         }
     }
     Ok(())
+}
+
+/// A member never reads what the group had committed before it joined.
+fn check_position(
+    world: &World,
+    fetched: &Fetched,
+    committed_before: &BTreeMap<PartitionIndex, Offset>,
+    history: &Mutex<History>,
+) {
+    let partition = fetched.tp().partition;
+    let from = fetched.from_offset();
+    let Some(committed) = committed_before.get(&partition) else { return };
+    let may_be_rewound =
+        lock(history).in_doubt.iter().any(|late| late.0 == partition && late.1 <= from);
+    if from < *committed && !may_be_rewound {
+        let details =
+            format!("a member reads {} from {from}, after a commit of {committed}", fetched.tp());
+        world.violate_data(Invariant::GroupOwnership, details);
+    }
 }
 
 async fn process(world: &World, consumer: &Consumer, fetched: &Fetched, history: &Mutex<History>) {
@@ -103,10 +127,15 @@ async fn process(world: &World, consumer: &Consumer, fetched: &Fetched, history:
         lock(history).processed.insert((partition, offset));
     }
 
+    tracing::debug!(
+        "committing {offset} for {}, after a fetch from {}",
+        fetched.tp(),
+        fetched.from_offset()
+    );
     let started = Instant::now();
     let result = consumer.commit(&[(fetched.tp().clone(), CommittedOffset::at(offset))]).await;
     let mut history = lock(history);
-    if result.is_err() || started.elapsed() >= world.plan.timeouts.request {
+    if world.may_have_sent_twice(started) {
         history.in_doubt.insert((partition, offset));
     }
     match result {
