@@ -304,27 +304,6 @@ fn offsets_of_a_topic_deleted_before_loading_are_removed() {
     until("the offset is gone", TEST_TIMEOUT / 2, || (committed(&mut conn).0 == -1).then_some(()));
 }
 
-/// The minimum session timeout is lowered to keep the test short.
-#[test]
-fn member_is_removed_when_its_session_expires() {
-    let node = Node::start_with(&["--set", "group.min.session.timeout.ms=200"]);
-    let mut one = connect(&node);
-    let mut two = connect(&node);
-    // Use a static member, which joins in one request. On a busy machine the session could expire
-    // between two.
-    let silent = one.call(7, &JoinGroupRequest { session_timeout_ms: 200, ..join("", Some("i1")) });
-    assert_eq!((silent.error_code, silent.generation_id), (0, 1));
-    let synced = ErrorCode::from(
-        one.call(3, &sync(1, &silent.member_id, &[(&silent.member_id, b"all")])).error_code,
-    );
-    assert!(matches!(synced, ErrorCode::None | ErrorCode::UnknownMemberId), "{synced}");
-    // This JoinGroup completes when the other member's session expires, long before the rebalance
-    // timeout.
-    let other = joined(&mut two, None);
-    assert_eq!((other.error_code, other.members.len(), &other.leader), (0, 1, &other.member_id));
-    assert_eq!(heartbeat(&mut one, 1, &silent.member_id), ErrorCode::UnknownMemberId);
-}
-
 #[test]
 fn member_that_disconnects_while_joining_is_removed() {
     let node = Node::start();

@@ -1,15 +1,13 @@
-//! After a partition is reassigned, or its leader is isolated, new and waiting requests get errors
-//! that redirect the client.
+//! After a partition is reassigned, new and waiting requests get errors that redirect the client.
 
 use klog::broker::Node;
 use klog::replica::Outcome;
-use klog::wire::api::k09_offset_fetch::OffsetFetchRequest;
 use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::wire::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
 use klog::wire::api::k15_describe_groups::DescribeGroupsRequest;
 use klog::wire::api::{
-    Request, k00_produce as k00, k08_offset_commit as k08, k21_delete_records as k21,
-    k23_offset_for_leader_epoch as k23, k61_describe_producers as k61,
+    k00_produce as k00, k21_delete_records as k21, k23_offset_for_leader_epoch as k23,
+    k61_describe_producers as k61,
 };
 use klog::wire::error::ErrorCode;
 
@@ -111,91 +109,6 @@ async fn pending_join_fails_when_the_coordinator_is_reassigned() {
         groups.iter().map(|group| joining(&nodes, 1, group)).collect();
     reassign_to(&mut conn, OFFSETS, 0..50, 2);
     members.into_iter().for_each(assert_not_coordinator);
-    nodes.stop_all().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn pending_join_fails_when_the_coordinator_is_isolated() {
-    let settings = [
-        "offsets.topic.num.partitions=1",
-        LONG_JOIN_DELAY,
-        "broker.heartbeat.interval.ms=100",
-        "broker.session.timeout.ms=4000",
-    ];
-    let nodes = InProcessCluster::start(3, &settings).await;
-    let number = coordinator(&mut connect(&nodes, 1), "g");
-    let member = joining(&nodes, number, "g");
-    block(
-        &nodes,
-        number,
-        &nodes.running().into_iter().filter(|other| *other != number).collect::<Vec<_>>(),
-    );
-    assert_not_coordinator(member);
-    nodes.heal(number);
-    nodes.stop_all().await;
-}
-
-/// Sends a request. Returns `None` if the node refuses or closes the connection.
-fn try_call<R: Request>(
-    nodes: &InProcessCluster,
-    number: i32,
-    version: i16,
-    request: &R,
-) -> Option<R::Response> {
-    let mut conn = RawConnection::connect(&nodes.server(number).address().to_string()).ok()?;
-    conn.send(version, request).ok()?;
-    Some(conn.read::<R>(version).ok()??.1)
-}
-
-/// If all nodes are isolated, no other coordinator is elected, and the old one's appends are
-/// eventually committed.
-#[tokio::test(flavor = "multi_thread")]
-async fn coordinator_state_matches_its_log_after_isolation() {
-    let settings = [
-        "offsets.topic.num.partitions=1",
-        "broker.heartbeat.interval.ms=100",
-        "broker.session.timeout.ms=4000",
-    ];
-    let mut nodes = InProcessCluster::start(3, &settings).await;
-    create(&nodes, &[&[1, 2, 3]]).await;
-    let commits = |nodes: &InProcessCluster, number, group: &str, committed_offset| {
-        let partitions = vec![k08::RequestPartition { committed_offset, ..Default::default() }];
-        let topics =
-            vec![k08::RequestTopic { name: TOPIC.into(), partitions, ..Default::default() }];
-        let response = try_call(
-            nodes,
-            number,
-            8,
-            &k08::OffsetCommitRequest { group_id: group.into(), topics, ..Default::default() },
-        );
-        response.is_some_and(|response| response.topics[0].partitions[0].error_code == 0)
-    };
-    // A successful commit for another group proves that all earlier appends are settled.
-    let position = |nodes: &InProcessCluster| {
-        until("a coordinator stores a commit", TEST_TIMEOUT, || {
-            let number =
-                nodes.running().into_iter().find(|number| commits(nodes, *number, "other", 1))?;
-            let output = try_call(
-                nodes,
-                number,
-                7,
-                &OffsetFetchRequest { group_id: "g".into(), topics: None, ..Default::default() },
-            )?;
-            (output.error_code == 0).then(|| {
-                (number, output.topics.first().map(|topic| topic.partitions[0].committed_offset))
-            })
-        })
-    };
-    coordinator(&mut connect(&nodes, 1), "g");
-    let (number, _) = position(&nodes);
-    [(1, [2, 3]), (2, [1, 3]), (3, [1, 2])]
-        .into_iter()
-        .for_each(|(number, others)| block(&nodes, number, &others));
-    assert!(!commits(&nodes, number, "g", 900));
-    nodes.running().into_iter().for_each(|number| nodes.heal(number));
-    let (number, known) = position(&nodes);
-    nodes.kill(number);
-    assert_eq!(position(&nodes).1, known);
     nodes.stop_all().await;
 }
 

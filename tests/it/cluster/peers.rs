@@ -2,7 +2,7 @@
 //! fault injection.
 
 mod relay;
-mod silent_links;
+mod slow_link;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

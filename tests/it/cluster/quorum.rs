@@ -585,48 +585,6 @@ async fn node_with_a_replaced_disk_catches_up_and_votes_again() {
     nodes.stop_all().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn isolated_controller_is_replaced_fenced_and_rejoins() {
-    let settings = [
-        "controller.quorum.election.timeout.ms=400",
-        "broker.heartbeat.interval.ms=200",
-        "broker.session.timeout.ms=4000",
-    ];
-    let nodes = InProcessCluster::start(3, &settings).await;
-    create(&nodes, 1, "before", 3).await;
-    let alone = nodes.controller().await;
-    let others: Vec<i32> = nodes.running().into_iter().filter(|number| *number != alone).collect();
-    nodes.isolate(alone);
-    for number in &others {
-        nodes
-            .until(*number, "another leads", |node| {
-                node.controller().is_some_and(|leader| leader != id(alone))
-            })
-            .await;
-        nodes
-            .until(*number, "it is fenced", |node| {
-                node.image().broker(id(alone)).is_some_and(|broker| broker.fenced)
-            })
-            .await;
-    }
-    // It steps down without hearing from the others.
-    nodes.until(alone, "it has stepped down", |node| node.controller() != Some(id(alone))).await;
-    create(&nodes, others[0], "meanwhile", 2).await;
-    assert!(nodes.server(alone).node().image().topic("meanwhile").is_none());
-    nodes.heal(alone);
-    for number in 1..=3 {
-        nodes
-            .until(number, "all are there", |node| {
-                node.image().brokers().all(|broker| !broker.fenced)
-            })
-            .await;
-        nodes
-            .until(number, "the topic is there", |node| node.image().topic("meanwhile").is_some())
-            .await;
-    }
-    nodes.stop_all().await;
-}
-
 /// An ACL that the new controller created would survive, while the client was told that nothing
 /// matched.
 #[tokio::test(flavor = "multi_thread")]

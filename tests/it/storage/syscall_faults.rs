@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use klog::wire::api::k26_end_txn::EndTxnRequest;
-use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::api::k65_describe_transactions::DescribeTransactionsRequest;
 use klog::wire::error::ErrorCode;
 use nix::errno::Errno;
@@ -301,57 +300,10 @@ fn thread_spawn_failure_is_reported() {
     }
 }
 
-/// The unfenced brokers, according to node `through`.
-fn serving(cluster: &LocalCluster, through: i32) -> Vec<i32> {
-    cluster
-        .raw(through)
-        .call(0, &DescribeClusterRequest::default())
-        .brokers
-        .iter()
-        .map(|broker| broker.broker_id)
-        .collect()
-}
-
 /// The node ids, with the controller last.
 fn controller_last(cluster: &LocalCluster) -> [i32; 3] {
     let controller = cluster.controller();
     [controller % 3 + 1, (controller + 1) % 3 + 1, controller]
-}
-
-#[test]
-fn controller_with_a_hung_disk_does_not_take_other_nodes_down() {
-    let system = FaultySystem::new();
-    let cluster = system.start_cluster(8_000);
-    let [a, b, hung] = controller_last(&cluster);
-    let call = format!("mkdir.{}", cluster.node_status(hung, "pid"));
-    system.inject(&call, HANGS);
-    cluster.create("t", &[a, hung, b], &[]);
-    cluster.wait_for_partition(a, "t", "it is out", isr_is(&[a, b]));
-    assert_eq!(cluster.produce(a, "t", -1, b"a"), ErrorCode::None);
-    until("it is fenced", TEST_TIMEOUT, || (!serving(&cluster, a).contains(&hung)).then_some(()));
-    system.allow(&call);
-    cluster.wait_for_partition(a, "t", "it is back", isr_is(&[1, 2, 3]));
-    let message = cluster.sandbox.cluster(&format!("logs {hung}")).stdout;
-    assert!(
-        message.contains("has stopped applying metadata")
-            && message.contains("is applying metadata again"),
-        "{message}"
-    );
-}
-
-/// Without heartbeat responses, the node asks the others for the controller. That request must not
-/// count as a heartbeat.
-#[test]
-fn node_with_a_hung_disk_is_fenced_while_another_is_dead() {
-    let system = FaultySystem::new();
-    let cluster = system.start_cluster(3_000);
-    let [dead, hung, controller] = controller_last(&cluster);
-    cluster.sandbox.cluster(&format!("kill {dead}")).assert_success();
-    system.inject(&format!("mkdir.{}", cluster.node_status(hung, "pid")), HANGS);
-    cluster.create("t", &[controller, hung], &[]);
-    until("it is fenced", TEST_TIMEOUT, || {
-        (serving(&cluster, controller) == [controller]).then_some(())
-    });
 }
 
 #[test]

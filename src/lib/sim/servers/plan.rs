@@ -39,6 +39,8 @@ pub struct Plan {
     pub snapshot_bytes: u64,
     /// Whether every append is flushed before it is acknowledged.
     pub flushes_appends: bool,
+    /// Broker settings of a script, which override all others.
+    pub settings: Settings,
 }
 
 #[derive(Debug)]
@@ -88,6 +90,7 @@ impl Plan {
             window_bytes: choose(&[4 << 10, 64 << 10, 4 << 20]),
             snapshot_bytes: choose(&[2 << 10, 20 << 20]),
             flushes_appends: chance(20),
+            settings: Settings::new(),
         };
 
         // One fault alone must not spread, and that can be checked only while no other follows.
@@ -123,6 +126,7 @@ impl Plan {
             window_bytes: 4 << 20,
             snapshot_bytes: 20 << 20,
             flushes_appends: false,
+            settings: Settings::new(),
         }
     }
 
@@ -202,6 +206,7 @@ impl Plan {
         if self.flushes_appends {
             settings.insert("log.flush.interval.messages".to_owned(), "1".to_owned());
         }
+        settings.extend(self.settings.clone());
         settings
     }
 

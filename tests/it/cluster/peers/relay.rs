@@ -1,5 +1,4 @@
-//! A TCP proxy in front of inter-broker listeners. It can hold or slow down single connections
-//! while they stay open.
+//! A TCP proxy in front of inter-broker listeners. It can slow down single connections.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -14,7 +13,7 @@ use tokio::time::timeout;
 use crate::support::{TEST_TIMEOUT, transmit};
 
 /// The connection classes, by their code in the handshake.
-pub const CLASSES: [PeerConnectionClass; 8] = {
+const CLASSES: [PeerConnectionClass; 8] = {
     use PeerConnectionClass::{Beat, Control, Fetch, Forward, Markers, Ping, Raft, Transactions};
 
     [Raft, Beat, Control, Forward, Fetch, Ping, Markers, Transactions]
@@ -44,8 +43,6 @@ pub struct Link {
 pub enum Mode {
     #[default]
     Forward,
-    /// Keeps back what either node sends, including the end of the stream.
-    Hold,
     Slow,
 }
 
@@ -53,7 +50,6 @@ pub enum Mode {
 struct State {
     mode: Mode,
     delivered_bytes: usize,
-    is_closed_by_listener: bool,
 }
 
 impl Relay {
@@ -73,7 +69,7 @@ impl Relay {
     }
 
     /// Returns all connections so far, oldest first.
-    pub fn all(&self) -> Vec<Arc<Link>> {
+    fn all(&self) -> Vec<Arc<Link>> {
         self.links.lock().unwrap().clone()
     }
 
@@ -97,15 +93,6 @@ impl Link {
         self.wait_for(|state| state.delivered_bytes >= end).await;
     }
 
-    /// Delivers what was held for a dialer that has since closed the connection, and waits until
-    /// the listener has handled it.
-    pub async fn deliver_late(&self) {
-        let before = self.state.borrow().delivered_bytes;
-        self.set(Mode::Forward);
-        self.wait_for(|state| state.is_closed_by_listener).await;
-        assert!(self.state.borrow().delivered_bytes > before, "no request was held");
-    }
-
     async fn wait_for(&self, condition: impl Fn(&State) -> bool) {
         timeout(TEST_TIMEOUT, self.state.subscribe().wait_for(condition))
             .await
@@ -117,15 +104,13 @@ impl Link {
     /// on a large chunk.
     async fn pump(&self, mut input: OwnedReadHalf, mut output: OwnedWriteHalf) {
         let mut buffer = vec![0; 256 << 10];
-        let mut state = self.state.subscribe();
         loop {
             let len = input.read(&mut buffer).await.unwrap_or(0);
-            state.wait_for(|state| state.mode != Mode::Hold).await.unwrap();
             if len == 0 {
                 return;
             }
             for piece in buffer[..len].chunks(PIECE_BYTES) {
-                let is_slow = state.borrow().mode == Mode::Slow;
+                let is_slow = self.state.borrow().mode == Mode::Slow;
                 if is_slow {
                     transmit(piece.len(), SLOW_BYTES_PER_S).await;
                 }
@@ -162,10 +147,6 @@ async fn serve(
     listener.write_all(&hello).await?;
     let (from_dialer, to_dialer) = dialer.into_split();
     let (from_listener, to_listener) = listener.into_split();
-    let responses = async {
-        link.pump(from_listener, to_dialer).await;
-        link.state.send_modify(|state| state.is_closed_by_listener = true);
-    };
-    tokio::join!(link.pump(from_dialer, to_listener), responses);
+    tokio::join!(link.pump(from_dialer, to_listener), link.pump(from_listener, to_dialer));
     Ok(())
 }

@@ -1,18 +1,13 @@
-//! DeleteRecords, compaction and retention on replicated partitions.
+//! DeleteRecords and compaction on replicated partitions.
 
-use std::sync::Arc;
 use std::time::Instant;
 
-use klog::log::LogConfig;
 use klog::types::Offset;
 use klog::wire::api::k21_delete_records as k21;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions};
 
-use super::{
-    TOPIC, create, leader, non_controller_follower, partition, produce, wait_for_isr,
-    wait_until_replicated,
-};
+use super::{TOPIC, create, leader, partition, produce, wait_for_isr};
 use crate::support::in_process::InProcessCluster;
 use crate::support::produce::Produce;
 use crate::support::{NO_TIMEOUTS, TEST_TIMEOUT, until};
@@ -110,53 +105,5 @@ async fn tombstone_is_retained_for_an_absent_replica() {
         assert!(Instant::now() < deadline, "the tombstone was not removed");
         compact_thrice(&nodes, b"x").await;
     }
-    nodes.stop_all().await;
-}
-
-/// The configs may have changed meanwhile, and once the node leads, the other replicas would adopt
-/// its log start offset.
-#[tokio::test(flavor = "multi_thread")]
-async fn isolated_node_does_not_apply_retention() {
-    let quick = [
-        "broker.session.timeout.ms=4000",
-        "broker.heartbeat.interval.ms=100",
-        "log.retention.check.interval.ms=1",
-    ];
-    let nodes = InProcessCluster::start(3, &quick).await;
-    create(&nodes, TOPIC, &[("retention.ms", "-1")]).await;
-    let leader_id = leader(&nodes, TOPIC).unwrap();
-    assert_eq!(
-        produce(&nodes, leader_id, TOPIC, -1, 30_000, &["a".into()]).await.0,
-        ErrorCode::None
-    );
-    wait_until_replicated(&nodes, TOPIC).await;
-    let away = non_controller_follower(&nodes, leader_id).await;
-    // Only a leader applies retention, and only a sole replica is sure to lead again after healing.
-    crate::support::assignment::reassign_to(
-        &mut crate::support::in_process::connect(&nodes, leader_id),
-        TOPIC,
-        0..1,
-        away,
-    );
-    wait_for_isr(&nodes, TOPIC, &[away]).await;
-    nodes.isolate(away);
-    let node = nodes.server(away).node();
-    until("the node is no longer up to date", TEST_TIMEOUT, || {
-        (node.quorum.is_cut_off() && !node.is_up_to_date()).then_some(())
-    });
-    let copy = partition(node, TOPIC).unwrap();
-    let mut config = copy.with_log(|log| LogConfig::clone(log.config())).unwrap();
-    // The flush shows that a maintenance round has finished.
-    config.topic.retention_ms = Some(1);
-    config.topic.flush_ms = Some(1);
-    copy.configure(node.clock().tick(), &Arc::new(config));
-    let offsets = || copy.with_log(|log| (log.recovery_point().get(), log.start().get())).unwrap();
-    assert_eq!(
-        until("a maintenance round has run", TEST_TIMEOUT, || Some(offsets())
-            .filter(|offsets| offsets.0 == 1)),
-        (1, 0)
-    );
-    nodes.heal(away);
-    until("retention is applied again", TEST_TIMEOUT, || (offsets().1 == 1).then_some(()));
     nodes.stop_all().await;
 }

@@ -8,9 +8,8 @@ use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 
 use super::{TOPIC, create, fetch_at, leader, produce, wait_for_isr, wait_until_replicated};
-use crate::support::in_process::{InProcessCluster, block};
+use crate::support::in_process::InProcessCluster;
 use crate::support::produce::batch;
-use crate::support::raw::RawConnection;
 use crate::support::sandbox::Sandbox;
 use crate::support::{NO_TIMEOUTS, TEST_TIMEOUT};
 
@@ -145,37 +144,5 @@ async fn consume_prefers_its_rack_and_falls_back_to_the_leader() {
     write(leader_id, b"abc");
     write(near, b"xxx");
     assert_eq!(consume(near).assert_success().stdout, "abc\n");
-    nodes.stop_all().await;
-}
-
-/// A consumer stays with its preferred replica for minutes unless it gets an error.
-#[tokio::test(flavor = "multi_thread")]
-async fn isolated_follower_rejects_consumer_fetches() {
-    let nodes = InProcessCluster::start(
-        3,
-        &["broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"],
-    )
-    .await;
-    create(&nodes, TOPIC, &[]).await;
-    wait_for_isr(&nodes, TOPIC, &[1, 2, 3]).await;
-    let leader_id = leader(&nodes, TOPIC).unwrap();
-    let controller = nodes.controller().await;
-    let near = nodes
-        .running()
-        .into_iter()
-        .find(|number| ![leader_id, controller].contains(number))
-        .unwrap();
-    let mut client = RawConnection::connect(&nodes.server(near).address().to_string()).unwrap();
-    block(
-        &nodes,
-        near,
-        &nodes.running().into_iter().filter(|number| *number != near).collect::<Vec<_>>(),
-    );
-    let response = client.call(12, &fetch_at(0, 30_000));
-    assert_eq!(
-        ErrorCode::from(response.responses[0].partitions[0].error_code),
-        ErrorCode::NotLeaderOrFollower
-    );
-    block(&nodes, near, &[]);
     nodes.stop_all().await;
 }

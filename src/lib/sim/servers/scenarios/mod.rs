@@ -2,7 +2,14 @@
 //! timeout costs nothing.
 
 mod busy_loops;
+mod groups;
+mod hung_disks;
+mod isolation;
 mod late_requests;
+mod lost_majority;
+mod requests;
+mod silent_connections;
+mod steps;
 
 use std::sync::Arc;
 

@@ -1,0 +1,308 @@
+//! Inter-broker connections that stay open and carry nothing: each is replaced, and a request that
+//! it delivers late has no effect.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::broker::Node;
+use crate::client::peer::{PeerConnectionClass, PeerError};
+use crate::controller::Resource;
+use crate::host::simulated::Machine;
+use crate::host::simulated::network::{self, SocketId};
+use crate::sim::servers::plan::{Plan, id_of};
+use crate::sim::servers::run::start;
+use crate::wire::api::k18_api_versions::ApiVersionsRequest;
+use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
+use crate::wire::api::k26_end_txn::EndTxnRequest;
+use crate::wire::api::{
+    k24_add_partitions_to_txn as k24, k44_incremental_alter_configs as k44,
+    k61_describe_producers as k61,
+};
+use crate::wire::error::ErrorCode;
+use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+
+use super::requests::{
+    ACKS_ALL, NO_TIMEOUT_MS, RawClient, TRANSACTION_KEY, now_ms, produce_request,
+};
+use super::steps::{
+    Attempts, MARGIN, PATIENCE, TOPIC, assert_within, create_known_topic, node, others,
+    wait_for_log,
+};
+use super::{check, controller_and_others};
+
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(2);
+const TRANSACTIONAL_ID: &str = "worker-1";
+/// Longer than any script.
+const FOREVER: Duration = Duration::from_secs(3_600);
+/// More than a request takes on a working connection.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(200);
+
+/// Two nodes. Neither is fenced or leaves an ISR, and the controller stays.
+fn two_nodes() -> Plan {
+    let mut plan = Plan::without_faults(2);
+    plan.timeouts.election = Duration::from_secs(6);
+    plan.timeouts.replica_lag = FOREVER;
+    plan.timeouts.replica_socket = SOCKET_TIMEOUT;
+    plan.with("broker.session.timeout.ms", FOREVER.as_millis())
+}
+
+#[test]
+fn replication_and_raft_resume_after_all_connections_fall_silent() {
+    check(two_nodes, |world| async move {
+        start(&world).await;
+        let leader = Machine(1);
+        let follower = Machine(2);
+        create_known_topic(&world, &[leader, follower]).await;
+        let client = RawClient::connect(leader).await;
+        assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "before").await, ErrorCode::None);
+
+        silence(&connections(leader, follower));
+        silence(&connections(follower, leader));
+        let silenced_at = Instant::now();
+        assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "after").await, ErrorCode::None);
+        assert_within(silenced_at, SOCKET_TIMEOUT);
+        let texts =
+            ["connection to node 1 for replica fetches", "connection to node 1 for Raft messages"];
+        wait_for_log(&world, follower, &texts).await;
+
+        let requester = node(&world, follower);
+        let committing = follower.spawn(async move {
+            let mut attempts = Attempts::new("the quorum commits again", PATIENCE);
+            while requester.controller_client.create_on_demand(&["new"]).await.is_err() {
+                attempts.pause().await;
+            }
+        });
+        committing.await.expect("the quorum commits again");
+    });
+}
+
+#[test]
+fn request_on_a_silent_connection_fails_and_the_next_gets_a_new_one() {
+    use PeerConnectionClass::{Beat, Control, Fetch, Forward, Markers, Ping, Transactions};
+
+    const CLASSES: [PeerConnectionClass; 7] =
+        [Beat, Control, Forward, Fetch, Ping, Markers, Transactions];
+    check(two_nodes, |world| async move {
+        start(&world).await;
+        let caller = node(&world, Machine(1));
+        let call_on_each =
+            || join_all(CLASSES.map(|class| call_node_2(Arc::clone(&caller), class)));
+        let opened = call_on_each().await;
+        assert!(opened.iter().all(Result::is_ok), "{opened:?}");
+
+        silence(&connections(Machine(1), Machine(2)));
+        let silenced_at = Instant::now();
+        let stalled = call_on_each().await;
+        let timed_out = |result: &Result<(), PeerError>| matches!(result, Err(PeerError::TimedOut));
+        assert!(stalled.iter().all(timed_out), "{stalled:?}");
+        assert_within(silenced_at, SOCKET_TIMEOUT);
+
+        let retried = call_on_each().await;
+        assert!(retried.iter().all(Result::is_ok), "{retried:?}");
+    });
+}
+
+#[test]
+fn request_that_its_caller_gave_up_is_retried_on_a_new_connection() {
+    let plan = || two_nodes().with("replica.socket.timeout.ms", 30_000);
+    check(plan, |world| async move {
+        start(&world).await;
+        let caller = node(&world, Machine(1));
+        let class = PeerConnectionClass::Transactions;
+        let known = connections(Machine(1), Machine(2));
+        call_node_2(Arc::clone(&caller), class).await.expect("opens a connection");
+
+        silence(&[only_new_connection(Machine(1), Machine(2), &known)]);
+        let impatient = Arc::clone(&caller);
+        let giving_up = Machine(1).spawn(async move {
+            let request = ApiVersionsRequest::default();
+            let response = impatient.peers.call(id_of(Machine(2)), class, 0, &request);
+            timeout(Duration::from_secs(1), response).await.map(drop)
+        });
+        giving_up.await.expect("no panic").expect_err("the connection is silent");
+
+        let retried = timeout(ROUND_TRIP_MAX, call_node_2(caller, class)).await;
+        retried.expect("does not wait for the old connection").expect("has a new connection");
+        let texts = ["connection to node 2 for transaction verification"];
+        wait_for_log(&world, Machine(1), &texts).await;
+    });
+}
+
+/// Like librdkafka, the producer keeps its epoch from one transaction to the next.
+#[test]
+fn late_marker_does_not_end_the_next_transaction() {
+    let plan = || {
+        two_nodes()
+            .with("transaction.state.log.num.partitions", 1)
+            .with("transaction.state.log.replication.factor", 1)
+    };
+    check(plan, |world| async move {
+        start(&world).await;
+        let bootstrap = RawClient::connect(Machine(1)).await;
+        let coordinator = bootstrap.find_coordinator(TRANSACTION_KEY, TRANSACTIONAL_ID).await;
+        let leader = others(&world, coordinator)[0];
+        create_known_topic(&world, &[leader]).await;
+        let producer = TransactionalProducer::init(coordinator, leader).await;
+        producer.write(0).await;
+        // The first commit opens the connection for markers.
+        let known = connections(coordinator, leader);
+        producer.commit().await;
+        producer.write(1).await;
+        let markers = only_new_connection(coordinator, leader, &known);
+
+        silence(&[markers]);
+        producer.commit().await;
+        producer.write(2).await;
+        let open_from = producer.open_transaction_start().await;
+        assert!(open_from >= 4, "{open_from}");
+
+        deliver_late(markers).await;
+        assert_eq!(producer.open_transaction_start().await, open_from);
+        wait_for_log(&world, leader, &["rejected a late WriteTxnMarkers"]).await;
+    });
+}
+
+#[test]
+fn late_forwarded_request_does_not_undo_a_newer_change() {
+    check(two_nodes, |world| async move {
+        start(&world).await;
+        let (controller, others) = controller_and_others(&world);
+        let forwarder = others[0];
+        let known = connections(forwarder, controller);
+        create_known_topic(&world, &[controller]).await;
+        let client = RawClient::connect(forwarder).await;
+        set_retention(&client, "1000000").await;
+        let forwarding = only_new_connection(forwarder, controller, &known);
+
+        silence(&[forwarding]);
+        set_retention(&client, "1").await;
+        set_retention(&client, "-1").await;
+
+        deliver_late(forwarding).await;
+        let image = node(&world, controller).image();
+        assert_eq!(image.settings(&Resource::Topic(TOPIC.into()))["retention.ms"], "-1");
+        wait_for_log(&world, controller, &["rejected a late"]).await;
+    });
+}
+
+/// A producer that takes each step of a transaction with single requests.
+struct TransactionalProducer {
+    coordinator: RawClient,
+    leader: RawClient,
+    id: i64,
+    epoch: i16,
+}
+
+impl TransactionalProducer {
+    async fn init(coordinator: Machine, leader: Machine) -> TransactionalProducer {
+        let coordinator = RawClient::connect(coordinator).await;
+        let leader = RawClient::connect(leader).await;
+        let request = InitProducerIdRequest {
+            transactional_id: Some(TRANSACTIONAL_ID.into()),
+            transaction_timeout_ms: NO_TIMEOUT_MS,
+            ..Default::default()
+        };
+        let response = coordinator.call_until_ok(4, &request).await;
+        let id = response.producer_id;
+        TransactionalProducer { coordinator, leader, id, epoch: response.producer_epoch }
+    }
+
+    /// Begins a transaction, once the previous one is complete, and writes one record.
+    async fn write(&self, base_sequence: i32) {
+        let partitions = vec![0];
+        let topic = k24::RequestTopic { name: TOPIC.into(), partitions, ..Default::default() };
+        let add = k24::AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: TRANSACTIONAL_ID.into(),
+            v3_and_below_producer_id: self.id,
+            v3_and_below_producer_epoch: self.epoch,
+            v3_and_below_topics: vec![topic],
+            ..Default::default()
+        };
+        let mut attempts = Attempts::new("the partition is added", SOCKET_TIMEOUT + MARGIN);
+        loop {
+            let added = self.coordinator.call(3, &add).await;
+            let topic = &added.results_by_topic_v3_and_below[0];
+            if topic.results_by_partition[0].partition_error_code == 0 {
+                break;
+            }
+            attempts.pause().await;
+        }
+
+        let mut batch = BatchBuilder::new(BatchOptions::default());
+        batch.set_producer(ProducerStamp { id: self.id, epoch: self.epoch, base_sequence });
+        batch.set_attributes(Attributes::default().transactional());
+        batch.append(now_ms(), None, Some(b"done"), &[]).expect("the record is small");
+        let mut produce = produce_request(batch);
+        produce.transactional_id = Some(TRANSACTIONAL_ID.into());
+        self.leader.call_until_ok(11, &produce).await;
+    }
+
+    async fn commit(&self) {
+        let request = EndTxnRequest {
+            transactional_id: TRANSACTIONAL_ID.into(),
+            producer_id: self.id,
+            producer_epoch: self.epoch,
+            committed: true,
+        };
+        let response = self.coordinator.call(3, &request).await;
+        assert_eq!(ErrorCode::from(response.error_code), ErrorCode::None);
+    }
+
+    /// Returns the first offset of the open transaction, or -1.
+    async fn open_transaction_start(&self) -> i64 {
+        let topics = vec![k61::RequestTopic { name: TOPIC.into(), partition_indexes: vec![0] }];
+        let response = self.leader.call(0, &k61::DescribeProducersRequest { topics }).await;
+        response.topics[0].partitions[0].active_producers[0].current_txn_start_offset
+    }
+}
+
+async fn set_retention(client: &RawClient, value: &str) {
+    let config = k44::RequestConfig {
+        name: "retention.ms".into(),
+        config_operation: 0,
+        value: Some(value.into()),
+    };
+    let configs = vec![config];
+    let topic = k44::RequestResource { resource_type: 2, resource_name: TOPIC.into(), configs };
+    let resources = vec![topic];
+    let request = k44::IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let response = client.call(1, &request).await;
+    assert_eq!(ErrorCode::from(response.responses[0].error_code), ErrorCode::None);
+}
+
+/// Sends a request from the process of node 1, which is `caller`.
+async fn call_node_2(caller: Arc<Node>, class: PeerConnectionClass) -> Result<(), PeerError> {
+    let calling = Machine(1).spawn(async move {
+        let request = ApiVersionsRequest::default();
+        caller.peers.call(id_of(Machine(2)), class, 0, &request).await.map(drop)
+    });
+    timeout(PATIENCE, calling).await.expect("the request has a deadline").expect("no panic")
+}
+
+/// Returns the open connections that `dialer` has made to `listener`.
+fn connections(dialer: Machine, listener: Machine) -> Vec<SocketId> {
+    let all = network::connections().into_iter();
+    all.filter(|(_, from, to)| *from == dialer && *to == listener).map(|(id, ..)| id).collect()
+}
+
+fn only_new_connection(dialer: Machine, listener: Machine, known: &[SocketId]) -> SocketId {
+    let mut new = connections(dialer, listener);
+    new.retain(|id| !known.contains(id));
+    assert_eq!(new.len(), 1, "{new:?}");
+    new[0]
+}
+
+fn silence(connections: &[SocketId]) {
+    for id in connections {
+        network::stall(*id, FOREVER);
+    }
+}
+
+/// Delivers what a silent connection has held, and gives the listener time to handle it.
+async fn deliver_late(connection: SocketId) {
+    network::stall(connection, Duration::ZERO);
+    sleep(ROUND_TRIP_MAX).await;
+}
