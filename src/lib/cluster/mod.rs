@@ -54,6 +54,7 @@ mod compat;
 mod definition;
 mod error;
 mod faults;
+mod fetches;
 mod lifecycle;
 mod monitor;
 mod security;
@@ -81,10 +82,18 @@ pub use faults::pause::admit_launcher;
 pub use faults::requests::{add_request_fault, remove_request_faults, request_faults};
 #[doc(hidden)]
 pub use faults::trace::{RequestTrace, TraceEvent};
+#[doc(hidden)]
+pub use fetches::{ConsumerFetch, FetchReport, MemberAssignments, consumer_fetches};
 pub use lifecycle::command::{CommandOutcome, run};
+#[doc(hidden)]
+pub use lifecycle::keep_topics::{EmptiedTopics, KeepTopicsOutcome, LaggingConsumer};
 #[doc(hidden)]
 pub use lifecycle::log_maintenance::{LogAction, MaintainedReplica, maintain_logs};
 pub use lifecycle::membership::{DrainProgress, PlannedReassignment};
+#[doc(hidden)]
+pub use lifecycle::rejoin::OpenClients;
+#[doc(hidden)]
+pub use lifecycle::services::schema_id_file;
 pub use lifecycle::services::{Service, ServiceStatus};
 pub use lifecycle::temporary::{
     TemporaryCluster, follow_owner, follow_owner_as_service, temporary_clusters,

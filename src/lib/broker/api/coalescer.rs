@@ -1,13 +1,15 @@
 //! Write coalescing for pipelined Produce requests.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use crate::broker::drivers::share::ShareConnection;
+use crate::broker::state::fetch_history::ConnectionFetches;
 use crate::broker::state::interceptor::AttachedTrace;
 use crate::broker::state::peers::ConnectionNumber;
 use crate::broker::storage::partition::Partition;
 use crate::fault::InjectedErrors;
 
+use super::late_faults::LateFaults;
 use super::sequence_gaps::SequenceGaps;
 
 /// A buffered append could not be written.
@@ -30,8 +32,14 @@ pub struct WriteCoalescer {
     pub connection_number: ConnectionNumber,
     /// The trace that this inter-broker connection polls.
     pub trace: Option<AttachedTrace>,
+    /// What a consumer has fetched on this connection, on a local cluster.
+    pub fetches: Option<Arc<Mutex<ConnectionFetches>>>,
     /// The partitions that request faults fail in the request that is starting.
     pub injected: InjectedErrors,
+    /// The partitions of a starting Produce request that fail once their batches are stored.
+    pub injected_after_write: InjectedErrors,
+    /// For a fetch that is starting on a local cluster, the faults that will hit it while it waits.
+    pub late_faults: Option<Arc<LateFaults>>,
     open: Vec<Arc<Partition>>,
 }
 

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use crate::broker::state::fetch_history::ClientName;
 use crate::broker::state::listener::Listener;
 use crate::broker::telemetry::notices::Notice;
 use crate::controller::{ClusterImage, RequestAttempt};
@@ -78,6 +79,23 @@ impl Context {
     /// Returns whether quotas may apply to this request.
     pub fn has_quotas(&self) -> bool {
         self.node.quotas.in_force() && !self.is_at_door
+    }
+
+    /// Returns the client's id and host.
+    pub(crate) fn client_name(&self) -> ClientName {
+        ClientName { id: Arc::clone(&self.client_id), host: Arc::clone(&self.client_host) }
+    }
+
+    /// On a local cluster, records that this client gets a new assignment as a member of `group`.
+    pub(crate) fn record_assignment(&self, group: &str, member: &str) {
+        if let Some(history) = &self.node.fetch_history {
+            history.record_assignment(group, member, self.client_name(), self.node.clock().wall());
+        }
+    }
+
+    /// Returns whether the caller is a tool that knows the cluster secret, such as the launcher.
+    pub(crate) fn is_operator(&self) -> bool {
+        self.inside && self.peer.is_none() && self.via.is_none()
     }
 
     /// Returns the node to which the client sent the request.

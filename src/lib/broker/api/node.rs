@@ -11,6 +11,7 @@ use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
+use crate::broker::state::fetch_history::FetchHistory;
 use crate::broker::state::fetch_sessions::FetchSessions;
 use crate::broker::state::interceptor::Interceptor;
 use crate::broker::state::listener::{Listener, TokenValidators};
@@ -77,6 +78,8 @@ pub struct Node {
     pub(crate) sessions: Mutex<FetchSessions>,
     /// The request faults and traces of a local cluster.
     pub(crate) interceptor: Arc<Interceptor>,
+    /// What consumers have fetched, on a local cluster.
+    pub(crate) fetch_history: Option<FetchHistory>,
 }
 
 /// Thread pools for slow request work. Each kind has its own queue, so that it cannot delay the

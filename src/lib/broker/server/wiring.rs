@@ -20,6 +20,7 @@ use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::error::StartError;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
+use crate::broker::state::fetch_history::FetchHistory;
 use crate::broker::state::fetch_sessions::FetchSessions;
 use crate::broker::state::interceptor::Interceptor;
 use crate::broker::state::listener::{Listener, token_validators};
@@ -33,7 +34,7 @@ use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::config::{BrokerConfig, cordon};
 use crate::log::DataFolder;
-use crate::types::{BrokerId, SystemClock, Uuid, limits};
+use crate::types::{BrokerId, Clock as _, SystemClock, Uuid, limits};
 
 /// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.
 pub fn open(
@@ -114,6 +115,7 @@ pub fn open(
     });
 
     let request_bytes_max = request_bytes_max(&config, &settings);
+    let fetch_history = FetchHistory::from_environment(clock.wall());
 
     let node = Node {
         meter: config.http.is_some().then(RequestMetrics::new),
@@ -145,6 +147,7 @@ pub fn open(
         request_memory: RequestMemory::new(request_bytes_max),
         sessions: Mutex::new(sessions),
         interceptor: Arc::new(Interceptor::from_environment()),
+        fetch_history,
     };
     Ok((node, parts))
 }

@@ -1,6 +1,7 @@
 //! Shared state that drivers update and request handlers read.
 
 pub mod features;
+pub mod fetch_history;
 pub mod fetch_sessions;
 pub mod interceptor;
 pub mod listener;

@@ -190,7 +190,11 @@ async fn load_on_nodes(
 }
 
 /// A node closes the connection if it does not know an API.
-pub(super) fn node_failed(context: String, id: BrokerId, error: &PeerError) -> ClusterError {
+pub(in crate::cluster) fn node_failed(
+    context: String,
+    id: BrokerId,
+    error: &PeerError,
+) -> ClusterError {
     match error {
         PeerError::Ended => failed(
             context,

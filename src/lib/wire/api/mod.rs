@@ -90,6 +90,8 @@ pub mod k30009_maintain_logs;
 #[doc(hidden)]
 pub mod k30012_describe_logs;
 pub mod k30020_quorum_report;
+#[doc(hidden)]
+pub mod k30030_describe_fetches;
 
 /// A request of an API in [`ApiKey`], with its response type.
 pub trait Request: Wire + Default + 'static {
@@ -325,6 +327,7 @@ macro_rules! apis {
     (@compare MaintainLogs $($not_in_kafka:ident)*) => {};
     (@compare QuorumReport $($not_in_kafka:ident)*) => {};
     (@compare DescribeLogs $($not_in_kafka:ident)*) => {};
+    (@compare DescribeFetches $($not_in_kafka:ident)*) => {};
     (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
         $compared.message::<$module::$request, kafka_protocol::messages::$request>(
             Api::$name, "request",
@@ -416,6 +419,8 @@ apis! {
         30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse 0..=0;
         30020 QuorumReport k30020_quorum_report QuorumReportRequest QuorumReportResponse 0..=0;
         30012 DescribeLogs k30012_describe_logs DescribeLogsRequest DescribeLogsResponse 0..=0;
+        30030 DescribeFetches k30030_describe_fetches
+            DescribeFetchesRequest DescribeFetchesResponse 0..=0;
     }
 }
 

@@ -19,6 +19,7 @@ use crate::wire::api::k30003_faults::FaultsResponse;
 use crate::wire::api::k30007_load_faults::LoadFaultsResponse;
 use crate::wire::api::k30008_trace::TraceRequest;
 use crate::wire::api::k30020_quorum_report::{QuorumReportRequest, QuorumReportResponse};
+use crate::wire::api::k30030_describe_fetches::DescribeFetchesRequest;
 use crate::wire::codec::{Reader, Wire};
 
 use super::forward;
@@ -37,6 +38,7 @@ pub fn serves(api: Api) -> bool {
             | Api::Trace
             | Api::MaintainLogs
             | Api::DescribeLogs
+            | Api::DescribeFetches
             | Api::QuorumReport
     )
 }
@@ -77,6 +79,12 @@ pub fn begin(
                 let response = trace.take(wait).await;
                 Ok(encode(&cx, responder, &response))
             })))
+        }
+        Api::DescribeFetches => {
+            let DescribeFetchesRequest { group } = responder.decode(cx, body)?;
+            let history = cx.node.fetch_history.as_ref().ok_or(Close)?;
+            let response = history.describe(&group, &cx.node.image());
+            Ok(responder.send_unthrottled(cx, &response, &[], out))
         }
         Api::Raft => {
             receive(cx, responder.decode(cx, body)?)?;

@@ -3,6 +3,7 @@
 //! The response refers to file regions, which the connection sends with `sendfile`. Only small
 //! amounts of records are copied here.
 
+mod history;
 mod repair;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
+use crate::broker::api::late_faults::LateFaults;
 use crate::broker::api::reply::{Close, Reply, Responder, WithRecords};
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::state::fetch_sessions::{FetchContext, FetchKind, FetchSessions, TopicRef};
@@ -183,6 +185,12 @@ pub fn begin(
         request.max_wait_ms = request.max_wait_ms.min(wait_ms_max.max(REPLICA_WAIT_MS_MIN));
     }
 
+    let recorder = match &cx.node.fetch_history {
+        Some(history) if reader == Reader::Consumer && !cx.inside => {
+            Some(history::Recorder::new(history, &request, by_id))
+        }
+        Some(_) | None => None,
+    };
     let context = if FetchSessions::is_sessionless(&request) {
         Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(&mut request, by_id)))
     } else {
@@ -234,6 +242,10 @@ pub fn begin(
     fetch.watch_each(&table);
     fetch.check_quota();
     let attempt = fetch.attempt(&table);
+    if let Some(recorder) = recorder {
+        recorder.record(&fetch, &attempt, connection);
+    }
+
     let waits = request.max_wait_ms > 0
         && attempt.may_get_records
         && !attempt.is_urgent
@@ -249,8 +261,10 @@ pub fn begin(
     );
     let cx = Arc::clone(cx);
     let unknown = attempt.unknown();
+    let late_faults = connection.late_faults.take();
     Ok(Reply::Pending(Box::pin(async move {
-        let response = fetch.wait(deadline, unknown).await;
+        let response = fetch.wait(deadline, unknown, late_faults.as_deref()).await;
+        let responder = late_faults.and_then(|late| late.responder()).unwrap_or(responder);
         Ok(responder.encode(&cx, response))
     })))
 }
@@ -605,6 +619,7 @@ impl Fetch {
         mut self,
         deadline: Tick,
         mut unknown: BTreeSet<usize>,
+        late_faults: Option<&LateFaults>,
     ) -> WithRecords<FetchResponse> {
         let waiter = self
             .context
@@ -626,6 +641,10 @@ impl Fetch {
         let mut timer = std::pin::pin!(timer);
         let mut was_woken = false;
         loop {
+            if let Some(late_faults) = late_faults {
+                self.injected.0.extend(late_faults.take_errors(&waiter).0);
+            }
+
             let FetchContext { round, wanted: partitions, .. } = &mut self.context;
             let may_wait = match round {
                 Some(round) => {

@@ -26,7 +26,11 @@ pub async fn handle(cx: &Context, version: i16, request: JoinGroupRequest) -> Jo
     let group = request.group_id.clone();
     let join = join(cx, version, request);
     let (member_id, error) = match submit!(cx, &group, Join, |ticket| Event::Join(ticket, join)) {
-        Ok(Ok(joined)) => return response(joined),
+        Ok(Ok(joined)) => {
+            let response = response(joined);
+            cx.record_assignment(&group, &response.member_id);
+            return response;
+        }
         Ok(Err(JoinRejection { member, error })) => {
             (member.map_or(String::new(), |member| member.to_string()), to_wire::group(error))
         }

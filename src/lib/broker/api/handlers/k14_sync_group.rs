@@ -39,6 +39,7 @@ pub async fn handle(cx: &Context, version: i16, request: SyncGroupRequest) -> Sy
     };
     let code = match submit!(cx, &request.group_id, Sync, |ticket| Event::Sync(ticket, sync)) {
         Ok(Ok(synced)) => {
+            cx.record_assignment(&request.group_id, &request.member_id);
             return SyncGroupResponse {
                 protocol_type: synced.protocol_type.as_deref().map(str::to_owned),
                 protocol_name: synced.protocol.as_deref().map(str::to_owned),

@@ -48,7 +48,12 @@ pub async fn handle(
     let epoch = request.member_epoch;
     let beat = Box::new(heartbeat(cx, version, request));
     let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
-        Ok(Ok(reply)) => return response(reply, epoch),
+        Ok(Ok(reply)) => {
+            if reply.assignment.is_some() {
+                cx.record_assignment(&group, &reply.member.to_string());
+            }
+            return response(reply, epoch);
+        }
         Ok(Err(error)) => {
             (super::heartbeat_error(&cx.node, epoch, to_wire::group(error)), error.to_string())
         }
