@@ -57,6 +57,7 @@ mod faults;
 mod fetches;
 mod lifecycle;
 mod monitor;
+mod positions;
 mod security;
 mod store;
 mod system;
@@ -102,6 +103,8 @@ pub use lifecycle::up::{NODES_DEFAULT, Plan, StartOutcome, Up};
 pub use monitor::catch_up::{spread_leaders, until_fully_replicated};
 pub use monitor::status::{NodeStatus, Partitions, Role, Status, stranded};
 pub use monitor::watch::{Change, Watch};
+#[doc(hidden)]
+pub use positions::PositionCheck;
 pub use security::issuer::TokenIssuer;
 pub use store::data_dir::{cluster_id, has_quorum};
 pub use store::home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};

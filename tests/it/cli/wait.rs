@@ -2,10 +2,15 @@
 
 use std::process::{Child, Stdio};
 
-use crate::support::Node;
+use klog::wire::api::ApiKey;
+use klog::wire::api::k23_offset_for_leader_epoch::{self as k23, OffsetForLeaderEpochRequest};
+
+use crate::support::member::{Member, commit};
+use crate::support::proxy::ProxiedNode;
 use crate::support::raw::RawConnection;
 use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::txn::{TOPIC, add_partition, end, init, produce};
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 struct Broker {
     node: Node,
@@ -102,4 +107,220 @@ fn group_wait_follows_members_and_their_commits() {
     one_member.assert_success();
     caught_up.assert_success();
     two_members.assert_failure(1, &["1 of 2 members", "Stable"]);
+}
+
+/// A node behind a proxy, which changes the cluster between two checks of a wait.
+struct Interleaved {
+    proxy: ProxiedNode,
+    sandbox: Sandbox,
+}
+
+impl Interleaved {
+    fn start() -> Interleaved {
+        Interleaved {
+            proxy: ProxiedNode::with_arguments(&["--set", "log.cleaner.backoff.ms=20"]),
+            sandbox: Sandbox::new(),
+        }
+    }
+
+    fn run(&self, words: &str) -> CommandOutput {
+        self.sandbox.run(&format!("-b {} {words}", self.proxy.address))
+    }
+
+    /// Returns a command that appends `count` records to a topic, which it creates if necessary.
+    fn append(&self, topic: &str, count: usize) -> String {
+        let path = self.sandbox.path(&format!("{count}.txt"));
+        std::fs::write(&path, "a\n".repeat(count)).unwrap();
+        format!("produce -q --create {topic} -l {}", path.display())
+    }
+
+    fn prepare(&self, commands: &[&str]) {
+        for words in commands {
+            self.run(words).assert_success();
+        }
+    }
+
+    fn connect(&self) -> RawConnection {
+        RawConnection::connect(self.proxy.node.address()).unwrap()
+    }
+
+    /// Runs a group wait. Each step runs before one of its checks, from the second on.
+    fn wait(&self, words: &str, steps: &[&[&str]]) -> CommandOutput {
+        self.proxy.before(ApiKey::DescribeGroups, |_, _| ());
+        for step in steps {
+            let commands: Vec<String> = step.iter().map(|words| (*words).to_owned()).collect();
+            let address = self.proxy.node.address().to_owned();
+            self.proxy.before(ApiKey::DescribeGroups, move |_, klog| {
+                for words in &commands {
+                    match words.split(' ').collect::<Vec<_>>()[..] {
+                        // 'group reset' would describe the group, and so start the next step.
+                        ["commit", group, topic, offset] => {
+                            let mut conn = RawConnection::connect(&address).unwrap();
+                            commit(&mut conn, group, topic, offset.parse().unwrap());
+                        }
+                        ref words => klog(words),
+                    }
+                }
+            });
+        }
+        let output = self.run(words);
+        assert!(self.proxy.all_hooks_ran(), "the wait ended early: {}", output.stderr);
+        output
+    }
+}
+
+#[test]
+fn topic_stays_awaited_after_its_consumer_has_left() {
+    let test = Interleaved::start();
+    test.prepare(&[&test.append("first", 1), &test.append("second", 1)]);
+    test.prepare(&["group reset g -t first --to 1 -y"]);
+    let mut member = Member::join(test.connect(), "g", &["first", "second"]);
+    member.sync(&[("first", 0), ("second", 0)]);
+
+    test.proxy.before(ApiKey::DescribeGroups, |_, _| ());
+    test.proxy.before(ApiKey::DescribeGroups, move |_, _| member.leave());
+    test.wait("group wait g", &[&["commit g second 1"]]).assert_success();
+}
+
+#[test]
+fn rebalance_that_hides_the_subscriptions_keeps_it_waiting() {
+    let test = Interleaved::start();
+    test.prepare(&[&test.append("first", 1), &test.append("second", 1)]);
+    test.prepare(&["group reset g -t first --to 1 -y"]);
+    let _member = Member::join(test.connect(), "g", &["first", "second"]);
+    test.run("group wait g --timeout 0s").assert_failure(1, &["timed out"]);
+    test.run("group wait g -t first --timeout 0s").assert_success();
+}
+
+#[test]
+fn records_that_vanish_do_not_count_as_committed() {
+    let test = Interleaved::start();
+    for topic in ["trimmed", "recreated", "deleted", "done"] {
+        test.prepare(&[
+            &test.append(topic, 3),
+            &format!("group reset {topic} -t {topic} --to 1 -y"),
+        ]);
+    }
+    test.prepare(&["topic create other", "group reset deleted -t other --to 0 -y"]);
+
+    test.wait("group wait trimmed", &[&["topic trim trimmed -o 3 -y"]])
+        .assert_failure(1, &["trimmed-0: the records from offset 1 until 3 were deleted"]);
+    // Records that were gone at the start are not awaited.
+    test.run("group wait trimmed --timeout 0s").assert_success();
+
+    let recreate =
+        ["topic delete recreated -y", &test.append("recreated", 3), "commit recreated recreated 3"];
+    test.wait("group wait recreated", &[&recreate]).assert_failure(1, &["created again"]);
+    test.wait(
+        "group wait deleted",
+        &[&["topic delete deleted -y"], &[], &["topic create deleted"]],
+    )
+    .assert_failure(1, &["created again"]);
+
+    test.wait("group wait done", &[&["commit done done 3", "topic trim done -o 3 -y"]])
+        .assert_success();
+}
+
+#[test]
+fn offset_past_the_end_stays_invalid_when_the_log_grows() {
+    let test = Interleaved::start();
+    test.prepare(&[&test.append("t", 1), "group reset g -t t --to 0 -y"]);
+    commit(&mut test.connect(), "g", "t", 3);
+    test.wait("group wait g", &[&[&test.append("t", 3)], &["commit g t 4"]]).assert_success();
+}
+
+#[test]
+fn records_are_followed_through_repartition_topics() {
+    let test = Interleaved::start();
+    test.prepare(&[
+        &test.append("input", 1),
+        "topic create app-a-repartition",
+        "topic create app-b-repartition",
+        "group reset app -t input --to 0 -y",
+        // This one belongs to another application.
+        &test.append("app-v2-a-repartition", 1),
+        "group reset app-v2 -t input --to 0 -y",
+    ]);
+    let to_a = test.append("app-a-repartition", 1);
+    let to_b = test.append("app-b-repartition", 1);
+    let steps: [&[&str]; 3] = [
+        &[&to_a, "commit app input 1"],
+        &[&to_b, "commit app app-a-repartition 1"],
+        // The second record in the first topic comes from later input.
+        &[&to_a, "commit app app-b-repartition 1"],
+    ];
+    test.wait("group wait app -t input", &steps).assert_success();
+    test.run("group wait app --timeout 0s")
+        .assert_failure(1, &["app-a-repartition-0: committed offset 1 of 2"]);
+}
+
+#[test]
+fn last_record_is_found_before_many_aborted_ones() {
+    let broker = Broker::start();
+    broker.produce("--create", "a\nb\n");
+    let mut conn = RawConnection::connect(broker.node.address()).unwrap();
+    let producer = init(&mut conn);
+    add_partition(&mut conn, &producer);
+    for sequence in 0..40 {
+        produce(&mut conn, 9, &producer, sequence);
+    }
+    end(&mut conn, &producer, false);
+
+    broker.run("group reset g -t TOPIC --to 2 -y").assert_success();
+    broker.run("group wait g").assert_success();
+    broker.run("group reset g -t TOPIC --to 1 -y").assert_success();
+    broker.run("group wait g --timeout 0s").assert_failure(1, &["committed offset 1 of 43"]);
+}
+
+#[test]
+fn topic_wait_does_not_count_deleted_records() {
+    let test = Interleaved::start();
+    test.prepare(&[&test.append("t", 2)]);
+    let append = test.append("t", 2);
+    // The first check ends with two ListOffsets requests after its Fetch.
+    test.proxy.before(ApiKey::Fetch, |_, _| ());
+    test.proxy.before(ApiKey::ListOffsets, move |_, klog| {
+        klog(&["topic", "trim", "t", "-o", "2", "-y"]);
+        klog(&append.split(' ').collect::<Vec<_>>());
+    });
+    test.run("topic wait t --records 4 --timeout 2s").assert_failure(1, &["2 of 4 records"]);
+}
+
+#[test]
+fn commit_of_other_records_after_a_truncation_is_no_evidence() {
+    let test = Interleaved::start();
+    test.prepare(&[&test.append("t", 3), "group reset g -t t --to 0 -y"]);
+    // The log has grown to the same end again, so only the end of the old epoch has changed.
+    let partitions =
+        vec![k23::ResponsePartition { leader_epoch: 0, end_offset: 1, ..Default::default() }];
+    let topics = vec![k23::ResponseTopic { topic: "t".into(), partitions }];
+    test.proxy.mock::<OffsetForLeaderEpochRequest>(k23::OffsetForLeaderEpochResponse {
+        topics,
+        ..Default::default()
+    });
+    test.wait("group wait g", &[&["commit g t 3"]])
+        .assert_failure(1, &["t-0: the log was truncated to offset 1"]);
+}
+
+#[test]
+fn record_that_compaction_removes_is_still_awaited() {
+    let test = Interleaved::start();
+    let configs = "-c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0";
+    let address = test.proxy.node.address().to_owned();
+    // Overwrites the key `b`, and adds `c` until the segments before it are compacted.
+    let compact = move |_: &mut Vec<u8>, _: &dyn Fn(&[&str])| {
+        let sandbox = Sandbox::new();
+        sandbox.produce(&format!("-b {address} t -K ="), "b=new\n");
+        until("the topic is compacted", TEST_TIMEOUT, || {
+            sandbox.produce(&format!("-b {address} t -K ="), "c=new\n");
+            let values = sandbox.run(&format!("-b {address} consume t -e")).stdout;
+            (!values.contains("old")).then_some(())
+        });
+    };
+    test.prepare(&[&format!("topic create t {configs}"), "group reset g -t t --to 0 -y"]);
+    test.sandbox.produce(&format!("-b {} t -K =", test.proxy.address), "a=kept\nb=old\n");
+
+    test.proxy.before(ApiKey::DescribeGroups, |_, _| ());
+    test.proxy.before(ApiKey::DescribeGroups, compact);
+    test.wait("group wait g", &[&["commit g t 1"], &["commit g t 3"]]).assert_success();
 }

@@ -3,6 +3,7 @@
 mod compose;
 mod data;
 mod membership;
+mod open_clients;
 mod request_faults;
 mod restart;
 mod run;
@@ -12,3 +13,4 @@ mod services;
 mod state;
 mod topics;
 mod up;
+mod wait;

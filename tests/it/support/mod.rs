@@ -15,6 +15,7 @@ pub mod golden;
 pub mod http;
 pub mod in_process;
 pub mod local_cluster;
+pub mod member;
 pub mod mirror_process;
 pub mod mock_http;
 pub mod node;

@@ -1,15 +1,19 @@
 //! `klog group wait`.
 
-use klog::client::ClientError;
-use klog::toolkit::wait::GroupWait;
+use klog::client::{Client, ClientError};
+use klog::cluster::PositionCheck;
+use klog::toolkit::groups::GroupState;
+use klog::toolkit::wait::{GroupWait, Shortfall, missing_members, poll};
 use klog::types::TopicName;
 use serde::Serialize;
 
 use crate::args;
-use crate::cmd::topic::wait::{TimeoutArgs, open_session};
+use crate::cmd::topic::wait::{TimeoutArgs, session_config};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
+use crate::error::Failure;
 use crate::output::report::count_of;
+use crate::session::Session;
 
 #[derive(clap::Args)]
 struct WaitArgs {
@@ -24,6 +28,13 @@ struct WaitArgs {
     /// Committed offsets are then checked only in the topics of -t.
     #[arg(long, value_name = "N", value_parser = args::integer::<usize>)]
     members: Option<usize>,
+    /// Wait until no later record can be missed
+    ///
+    /// Returns when the group is stable, all partitions of its topics are assigned, and each member
+    /// has fetched its partitions since their assignment. Committed offsets are not checked. It
+    /// needs a local cluster, and consumers of the same topic need distinct client ids.
+    #[arg(long)]
+    ready: bool,
     #[command(flatten)]
     timeout: TimeoutArgs,
 }
@@ -39,11 +50,13 @@ pub fn command() -> Subcommand {
     Subcommand::new("wait", "Wait until a group has caught up, or has its members", run)
         .details(
             "Returns when the group has committed every record that existed when the command \
-             started, in all topics that it subscribes to or has offsets in. Transaction markers \
-             and aborted records need no commit. Recognizing them needs the right to read the \
-             topic.\n\nA group that does not exist yet, an unknown lag and a transaction that was \
-             open at the start keep it waiting. After the timeout, it prints what is missing and \
-             exits with 1.",
+             started, in all topics that it subscribes to or has offsets in. A Kafka Streams \
+             application must also commit what these records cause in its repartition topics. \
+             Transaction markers and aborted records need no commit. Recognizing them needs the \
+             right to read the topic.\n\nA group that does not exist yet, an unknown lag and a \
+             transaction that was open at the start keep it waiting. After the timeout, it prints \
+             what is missing and exits with 1. It also fails if records are deleted before the \
+             group has committed them.",
         )
         .examples(&[
             (
@@ -51,6 +64,7 @@ pub fn command() -> Subcommand {
                 "Wait until the current records of a topic are processed",
             ),
             ("klog group wait billing --members 2", "Wait for the end of a rebalance"),
+            ("klog group wait billing --ready", "Wait before a test produces its first record"),
         ])
         .acls(&[(Resource::Topic, "describe"), (Resource::Group, "describe")])
 }
@@ -61,24 +75,80 @@ fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
         .map(TopicName::new)
         .collect::<Result<_, _>>()
         .map_err(ClientError::from)?;
-    let mut wait = GroupWait::new(args.group.clone(), topics, args.members);
-    let session = open_session(ctx)?;
-    let missing = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
-    args.timeout.check(&format!("group '{}'", args.group), missing)?;
+    let result = if args.ready {
+        wait_until_ready(&args, topics, ctx)?
+    } else {
+        wait_until_caught_up(&args, topics, ctx)?
+    };
+
     if ctx.out.json {
-        ctx.out.print_json(&WaitResult {
-            group: &args.group,
-            members: wait.members,
-            partitions: wait.partitions,
-        })?;
+        ctx.out.print_json(&result)?;
     }
-    ctx.out.info(match wait.partitions {
-        0 => format!("group '{}' has {}", args.group, count_of(wait.members as u64, "member")),
-        count => format!(
-            "group '{}' has caught up in {}",
-            args.group,
-            count_of(count as u64, "partition")
-        ),
+    let partitions = count_of(result.partitions as u64, "partition");
+    ctx.out.info(match result.partitions {
+        0 => format!("group '{}' has {}", args.group, count_of(result.members as u64, "member")),
+        _ if args.ready => format!("group '{}' is ready in {partitions}", args.group),
+        _ => format!("group '{}' has caught up in {partitions}", args.group),
     });
     Ok(())
+}
+
+fn wait_until_caught_up<'a>(
+    args: &'a WaitArgs,
+    topics: Vec<TopicName>,
+    ctx: &Context,
+) -> anyhow::Result<WaitResult<'a>> {
+    let mut wait = GroupWait::new(args.group.clone(), topics, args.members);
+    let session = Session::open_parallel(session_config(ctx)?)?;
+    let shortfall = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
+    args.timeout.check(&format!("group '{}'", args.group), shortfall)?;
+    Ok(WaitResult { group: &args.group, members: wait.members, partitions: wait.partitions })
+}
+
+fn wait_until_ready<'a>(
+    args: &'a WaitArgs,
+    topics: Vec<TopicName>,
+    ctx: &Context,
+) -> anyhow::Result<WaitResult<'a>> {
+    if args.members == Some(0) {
+        return Err(Failure::usage("--ready needs at least one member, but --members is 0").into());
+    }
+    let config = session_config(ctx)?;
+    let Some(home) = config.local_cluster() else {
+        let message = format!(
+            "--ready works only on a running local cluster, and {} is not one",
+            config.client.bootstrap_servers.join(",")
+        );
+        return Err(Failure::failed("not_local", message)
+            .hint(
+                "start one with 'klog cluster up', or use --members and auto.offset.reset=earliest",
+            )
+            .into());
+    };
+
+    let session = Session::open_parallel(config)?;
+    let mut positions = PositionCheck::new(home, topics);
+    let mut members = 0;
+    let shortfall = session.block_on(poll(args.timeout.get(), async || {
+        let group = GroupState::fetch(&session.client.admin(), &args.group).await?;
+        members = group.info.members.len();
+        check_ready(&session.client, &group, args.members, &mut positions).await.map(Shortfall::of)
+    }))?;
+    args.timeout.check(&format!("group '{}'", args.group), shortfall)?;
+    Ok(WaitResult { group: &args.group, members, partitions: positions.partitions_count() })
+}
+
+async fn check_ready(
+    client: &Client,
+    group: &GroupState,
+    wanted_members: Option<usize>,
+    positions: &mut PositionCheck,
+) -> Result<Vec<String>, ClientError> {
+    if !group.exists() {
+        return Ok(vec!["it does not exist".to_owned()]);
+    }
+    if let Some(members) = missing_members(&group.info, wanted_members) {
+        return Ok(vec![members]);
+    }
+    positions.run(client, &group.info).await
 }

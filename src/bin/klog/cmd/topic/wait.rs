@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use klog::client::{ClientError, Isolation};
-use klog::toolkit::wait::{Missing, TopicWait};
+use klog::cluster::LAUNCHER_CLIENT_ID;
+use klog::toolkit::wait::{Shortfall, TopicWait};
 use klog::types::TopicName;
 use serde::Serialize;
 
@@ -12,7 +13,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::report::count_of;
-use crate::session::{self, Session};
+use crate::session::{self, CommandProperties, Session, SessionConfig};
 
 /// The most missing items that an error lists.
 const LISTED_MAX: usize = 20;
@@ -42,18 +43,25 @@ impl TimeoutArgs {
         self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
-    /// Fails with the list of what `subject` is missing, unless it is empty.
-    pub fn check(&self, subject: &str, mut missing: Missing) -> Result<(), Failure> {
-        if missing.len() > LISTED_MAX {
-            let more = missing.split_off(LISTED_MAX).len();
-            missing.push(format!("and {more} more"));
+    /// Fails with the list of what `subject` has lost or is missing, unless it is empty.
+    pub fn check(&self, subject: &str, shortfall: Shortfall) -> Result<(), Failure> {
+        if !shortfall.lost.is_empty() {
+            let message = format!(
+                "records are gone that {subject} has not committed: {}",
+                list(shortfall.lost)
+            );
+            return Err(Failure::failed("records_lost", message)
+                .hint("check the topic's retention, and what else deletes its records"));
         }
-        let message = format!(
-            "timed out after {} s waiting for {subject}: {}",
-            self.get().as_secs_f64(),
-            missing.join("; ")
-        );
-        if missing.is_empty() { Ok(()) } else { Err(Failure::failed("timeout", message)) }
+        if !shortfall.missing.is_empty() {
+            let message = format!(
+                "timed out after {} s waiting for {subject}: {}",
+                self.get().as_secs_f64(),
+                list(shortfall.missing)
+            );
+            return Err(Failure::failed("timeout", message));
+        }
+        Ok(())
     }
 }
 
@@ -67,8 +75,9 @@ pub fn command() -> Subcommand {
     Subcommand::new("wait", "Wait until a topic has a number of records", run)
         .details(
             "Counts the records that a read_committed consumer would get from the beginning of \
-             all partitions, so transaction markers and aborted records do not count. A topic \
-             that does not exist yet keeps it waiting.\n\n\
+             all partitions, so transaction markers and aborted records do not count. Nor do \
+             records that are deleted during the wait. A topic that does not exist yet keeps it \
+             waiting.\n\n\
              After the timeout, it prints what is missing and exits with 1.",
         )
         .examples(&[(
@@ -81,9 +90,9 @@ pub fn command() -> Subcommand {
 fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut wait =
         TopicWait::new(TopicName::new(&args.topic).map_err(ClientError::from)?, args.records);
-    let session = open_session(ctx)?;
-    let missing = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
-    args.timeout.check(&format!("topic '{}'", args.topic), missing)?;
+    let session = Session::open_parallel(session_config(ctx)?)?;
+    let shortfall = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
+    args.timeout.check(&format!("topic '{}'", args.topic), shortfall)?;
     if ctx.out.json {
         ctx.out.print_json(&WaitResult { topic: &args.topic, records: wait.count })?;
     }
@@ -91,9 +100,23 @@ fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Connects with `read_committed`, whatever the profile says.
-pub fn open_session(ctx: &Context) -> anyhow::Result<Session> {
-    let mut config = session::config(ctx)?;
+/// Returns a config with `read_committed`, whatever the profile says, and with the client id that
+/// matches no fault or trace.
+pub fn session_config(ctx: &Context) -> anyhow::Result<SessionConfig> {
+    // A local cluster is not recognized from a container, or through a proxy.
+    let defaults = &[("client.id", LAUNCHER_CLIENT_ID)];
+    let mut config = session::config_with(ctx, CommandProperties { defaults, required: &[] })?;
+    if config.local_cluster().is_some() {
+        config.client.client_id = LAUNCHER_CLIENT_ID.to_owned();
+    }
     config.client.consumer.isolation = Isolation::ReadCommitted;
-    Session::open_parallel(config)
+    Ok(config)
+}
+
+fn list(mut items: Vec<String>) -> String {
+    if items.len() > LISTED_MAX {
+        let more = items.split_off(LISTED_MAX).len();
+        items.push(format!("and {more} more"));
+    }
+    items.join("; ")
 }

@@ -1,0 +1,31 @@
+//! Recognizes the topics through which a Kafka Streams application passes records to itself.
+
+use crate::client::{Client, ClientError, Topics};
+use crate::types::TopicName;
+
+/// The ends of the names that Kafka Streams generates. The last two belong to foreign-key joins.
+const SUFFIXES: &[&str] =
+    &["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
+/// Returns whether `topic` is named like a repartition topic of the application id `group`.
+pub(super) fn is_named_after(group: &str, topic: &TopicName) -> bool {
+    let rest = topic.as_str().strip_prefix(group).unwrap_or_default();
+    rest.starts_with('-') && SUFFIXES.iter().any(|suffix| rest.ends_with(suffix))
+}
+
+/// Finds the repartition topics of an application whose subscriptions cannot be described.
+pub(super) async fn find(client: &Client, group: &str) -> Result<Vec<TopicName>, ClientError> {
+    let cluster = client.metadata(Topics::All).await?;
+    let names = cluster.topics.keys().filter(|topic| is_named_after(group, topic));
+    let mut topics: Vec<TopicName> = names.cloned().collect();
+    if topics.is_empty() {
+        return Ok(topics);
+    }
+
+    // `app-v2-counts-repartition` belongs to `app-v2` if that group exists, and not to `app`.
+    let (listed, _) = client.admin().list_groups().await?;
+    for other in listed.iter().filter(|other| other.group.len() > group.len()) {
+        topics.retain(|topic| !is_named_after(&other.group, topic));
+    }
+    Ok(topics)
+}

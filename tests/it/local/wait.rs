@@ -1,0 +1,186 @@
+//! What `klog group wait` and `klog topic wait` do only on local clusters.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Stdio};
+
+use klog::wire::api::k01_fetch::{
+    FetchRequest, RequestForgottenTopicsData, RequestPartition, RequestTopic,
+};
+
+use crate::support::Node;
+use crate::support::member::Member;
+use crate::support::raw::RawConnection;
+use crate::support::sandbox::{CommandOutput, Sandbox};
+
+const NOT_FETCHED: &str = "has not fetched it since its assignment";
+
+/// Starts a node with the topic `t`, which has two partitions, and loads the group coordinator.
+fn start() -> Sandbox {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto --set offsets.topic.num.partitions=1").assert_success();
+    sandbox.run("topic create t -p 2").assert_success();
+    sandbox.run("group reset idle -t t --to 0 -y").assert_success();
+    sandbox
+}
+
+fn connect(sandbox: &Sandbox) -> RawConnection {
+    RawConnection::connect(&sandbox.brokers()).unwrap()
+}
+
+fn join(sandbox: &Sandbox, group: &str) -> Member {
+    let mut member = Member::join(connect(sandbox), group, &["t"]);
+    member.sync(&[("t", 0), ("t", 1)]);
+    member
+}
+
+fn fetch(partitions: &[i32], fetch_offset: i64) -> FetchRequest {
+    let partitions = partitions.iter().map(|partition| RequestPartition {
+        partition: *partition,
+        fetch_offset,
+        partition_max_bytes: 1000,
+        ..RequestPartition::default()
+    });
+    let topic = RequestTopic {
+        topic: "t".into(),
+        partitions: partitions.collect(),
+        ..RequestTopic::default()
+    };
+    // The long wait keeps a slow test from looking like a pause of the consumer.
+    FetchRequest { topics: vec![topic], max_wait_ms: 600_000, ..FetchRequest::default() }
+}
+
+fn check(sandbox: &Sandbox) -> CommandOutput {
+    sandbox.run("group wait g --ready --timeout 0s --json")
+}
+
+#[track_caller]
+fn assert_missing(sandbox: &Sandbox, words: &[&str]) {
+    sandbox.run("group wait g --ready --timeout 0s").assert_failure(1, words);
+}
+
+/// A process that is killed when the test ends.
+struct Background(Child);
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn spawn(sandbox: &Sandbox, words: &str) -> Background {
+    let mut command = sandbox.command(&words.split(' ').collect::<Vec<_>>());
+    Background(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap())
+}
+
+#[test]
+fn ready_needs_a_valid_fetch_of_each_partition_since_the_assignment() {
+    let sandbox = start();
+    assert_missing(&sandbox, &["it does not exist"]);
+    let mut member = Member::join(connect(&sandbox), "g", &["t"]);
+    assert_missing(&sandbox, &["its state is CompletingRebalance"]);
+    member.sync(&[("t", 0)]);
+    assert_missing(&sandbox, &["t-1: it is not assigned"]);
+    member.rejoin();
+    member.sync(&[("t", 0), ("t", 1)]);
+    assert_missing(&sandbox, &["t-0: client 'by hand'", NOT_FETCHED]);
+
+    let mut conn = connect(&sandbox);
+    conn.call(11, &fetch(&[0], 0));
+    assert_missing(&sandbox, &["group 'g': t-1", NOT_FETCHED]);
+    conn.call(11, &fetch(&[1], 7));
+    assert_missing(&sandbox, &["t-1: client 'by hand' cannot read at offset 7"]);
+    let session_id =
+        conn.call(11, &FetchRequest { session_epoch: 0, ..fetch(&[0, 1], 0) }).session_id;
+    assert_eq!(check(&sandbox).assert_success().json()["partitions"], 2);
+    sandbox
+        .run("group wait g --ready --members 2 --timeout 0s")
+        .assert_failure(1, &["1 of 2 members"]);
+    sandbox
+        .run("group wait g --ready -t other --timeout 0s")
+        .assert_failure(1, &["'other' does not exist"]);
+
+    member.rejoin();
+    member.sync(&[("t", 0), ("t", 1)]);
+    assert_missing(&sandbox, &["t-0", "t-1", NOT_FETCHED]);
+    let forgotten =
+        RequestForgottenTopicsData { topic: "t".into(), partitions: vec![1], ..Default::default() };
+    let incremental = FetchRequest { session_id, session_epoch: 1, ..fetch(&[], 0) };
+    conn.call(11, &FetchRequest { forgotten_topics_data: vec![forgotten], ..incremental });
+    assert_missing(&sandbox, &["group 'g': t-1", NOT_FETCHED]);
+
+    // The node delays this request for longer than the test runs.
+    let delayed = FetchRequest { session_id, session_epoch: 2, min_bytes: 1, ..fetch(&[1], 0) };
+    conn.send(11, &delayed).unwrap();
+    sandbox.run("group wait g --ready").assert_success();
+}
+
+#[test]
+fn fetch_that_could_be_another_consumers_is_no_evidence() {
+    let sandbox = start();
+    let both = fetch(&[0, 1], 0);
+    let mut earlier = connect(&sandbox);
+    earlier.call(11, &both);
+    let _member = join(&sandbox, "g");
+    assert_missing(&sandbox, &[NOT_FETCHED]);
+    earlier.call(11, &both);
+    assert_missing(&sandbox, &["another consumer", "distinct client.id"]);
+
+    drop(earlier);
+    let mut own = connect(&sandbox);
+    own.call(11, &both);
+    sandbox.run("group wait g --ready").assert_success();
+
+    let other = join(&sandbox, "other");
+    assert_missing(&sandbox, &["a member of group 'other'", "distinct client.id"]);
+    other.leave();
+    check(&sandbox).assert_success();
+
+    let mut later = connect(&sandbox);
+    later.call(11, &both);
+    assert_missing(&sandbox, &["another consumer"]);
+}
+
+#[test]
+fn consumer_that_starts_at_the_end_gets_the_record_after_ready() {
+    let sandbox = start();
+    for (group, flags) in [
+        ("classic", "-o end -X group.protocol=classic -g"),
+        ("consumer", "-o end -X group.protocol=consumer -g"),
+        ("share", "--share"),
+    ] {
+        let mut consumer =
+            spawn(&sandbox, &format!("consume t -X client.id={group} {flags} {group}"));
+        sandbox.run(&format!("group wait {group} --ready")).assert_success();
+        sandbox.produce("t", group);
+        let mut lines = BufReader::new(consumer.0.stdout.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap() == group));
+    }
+}
+
+#[test]
+fn ready_is_rejected_where_it_cannot_work() {
+    let node = Node::start();
+    let sandbox = Sandbox::new();
+    let run = |flags: &str| sandbox.run(&format!("-b {} group wait g {flags}", node.address()));
+    run("--ready").assert_failure(1, &["only on a running local cluster"]);
+    run("--ready --members 0").assert_failure(2, &["at least one member"]);
+}
+
+#[test]
+fn waits_match_no_fault() {
+    let sandbox = start();
+    sandbox.produce("t -p 0", "a\n");
+    for api in ["Fetch", "Metadata", "ListOffsets", "OffsetFetch"] {
+        sandbox.cluster(&format!("fault add --api {api} --disconnect --times 1")).assert_success();
+    }
+    sandbox.run("topic wait t --records 1").assert_success();
+    sandbox
+        .run("group wait idle --timeout 0s -X client.id=mine")
+        .assert_failure(1, &["committed offset 0 of 1"]);
+
+    let list = sandbox.cluster("fault list --json").json();
+    let hits: Vec<_> =
+        list["faults"].as_array().unwrap().iter().map(|it| it["hits"].as_u64()).collect();
+    assert_eq!(hits, [Some(0); 4]);
+}
