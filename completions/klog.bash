@@ -1672,7 +1672,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__fault__subcmd__add)
-            opts="-t -p -g -b -X -F -q -v -h --api --topic --partition --group --txn-id --client-id --node --error --delay --throttle --disconnect --drop-response --times --every --name --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -p -g -b -X -F -q -v -h --api --topic --partition --group --txn-id --client-id --node --error --after-write --delay --throttle --disconnect --drop-response --times --every --skip --name --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1735,6 +1735,10 @@ _klog() {
                     return 0
                     ;;
                 --every)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --skip)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2648,13 +2652,17 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__reset)
-            opts="-y -b -X -F -q -v -h --name --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --name --keep-topics --timeout --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --name)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2880,7 +2888,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__run)
-            opts="-n -f -b -X -F -q -v -h --nodes --file --tls --sasl --expose --with --registry-authorize --without --set --topic --hold --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-n -f -b -X -F -q -v -h --nodes --port --first-node-id --file --tls --sasl --expose --with --registry-authorize --without --set --topic --hold --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2891,6 +2899,14 @@ _klog() {
                     return 0
                     ;;
                 -n)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --port)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --first-node-id)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3144,13 +3160,17 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__snapshot__subcmd__restore)
-            opts="-y -b -X -F -q -v -h --name --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --name --yes --dry-run --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --name)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4968,7 +4988,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__group__subcmd__wait)
-            opts="-t -b -X -F -q -v -h --topic --members --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -b -X -F -q -v -h --topic --members --ready --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -619,6 +619,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l ready -d 'Wait until no later record can be missed'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
@@ -925,6 +926,8 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3, or 1 with --hold]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l port -d 'Port of the first node [default: auto]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l first-node-id -d 'ID of the first node [default: 1]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l sasl -d 'Require SASL, with a generated user' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l expose -d 'Add a listener that containers reach at HOST' -r
@@ -1144,6 +1147,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "list" -d 'List the snapshots'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "delete" -d 'Delete a snapshot'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'How long to wait for consumers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1151,6 +1155,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l keep-topics -d 'Only delete records, so that clients can stay open'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'

@@ -91,6 +91,7 @@ func (c *Cluster) Trace(body func(), filters ...string) (requests []Request, err
 }
 
 // WaitForGroup waits until the group has committed all existing records. The flags are those of `klog group wait`, such as "--members=2".
+// With "--ready", it waits instead until each member has a position, so that the group cannot miss a later record.
 func (c *Cluster) WaitForGroup(group string, flags ...string) error {
 	return c.call(append(append([]string{"group", "wait"}, flags...), "--", group)...)
 }
@@ -112,6 +113,12 @@ func (c *Cluster) RestoreSnapshot(name string) error {
 
 // Reset empties the cluster, then creates its initial topics and seed records again. The addresses stay the same.
 func (c *Cluster) Reset() error { return c.call("cluster", "reset", "-y") }
+
+// ResetKeepingTopics deletes only the records and loads the seed records again, so that clients can stay open.
+// The flags are those of `klog cluster reset`, such as "--timeout=30s".
+func (c *Cluster) ResetKeepingTopics(flags ...string) error {
+	return c.call(append([]string{"cluster", "reset", "-y", "--keep-topics"}, flags...)...)
+}
 
 // Compact compacts the topic now.
 func (c *Cluster) Compact(topic string) error { return c.call("topic", "compact", "--", topic) }

@@ -42,6 +42,8 @@ type Cluster struct {
 	Password         string      `json:"password"`
 	RegistryURL      string      `json:"registry_url"`
 	TokenURL         string      `json:"token_url"`
+	// Warnings are those of the start, such as an ignored config. They are also printed to stderr.
+	Warnings []string `json:"warnings"`
 
 	binary string
 	cliEnv map[string]string
@@ -77,6 +79,12 @@ func SASL(mechanism string) Option { return Option{"--sasl=" + mechanism} }
 
 // File reads a cluster.yaml.
 func File(path string) Option { return Option{"--file=" + path} }
+
+// Port sets the port of the first node. The others count up. The default is free ports.
+func Port(port int) Option { return Option{fmt.Sprint("--port=", port)} }
+
+// FirstNodeID sets the id of the first node, which defaults to 1. The others count up.
+func FirstNodeID(id int) Option { return Option{fmt.Sprint("--first-node-id=", id)} }
 
 // Args passes other flags of `klog cluster run`.
 func Args(flags ...string) Option { return flags }
@@ -131,6 +139,9 @@ func New(options ...Option) (*Cluster, error) {
 	if err := c.readDetails(line); err != nil {
 		return nil, errors.Join(err, c.Stop())
 	}
+	for _, warning := range c.Warnings {
+		fmt.Fprintln(os.Stderr, "klog:", warning)
+	}
 	return c, nil
 }
 
@@ -160,9 +171,13 @@ func (c *Cluster) Run(args ...string) (string, error) { return c.RunWithInput(ni
 // RunWithInput is like Run, with input for the subcommand's stdin.
 func (c *Cluster) RunWithInput(input io.Reader, args ...string) (string, error) {
 	var stderr bytes.Buffer
-	command := c.command(args...)
+	// With --quiet, stderr has only warnings and errors.
+	command := c.command(append([]string{"--quiet"}, args...)...)
 	command.Stdin, command.Stderr = input, &stderr
 	stdout, err := command.Output()
+	if err == nil {
+		fmt.Fprint(os.Stderr, stderr.String())
+	}
 	// With --json, the error is on stdout.
 	if err != nil && slices.Contains(args, "--json") {
 		stderr.Write(stdout)

@@ -5,26 +5,31 @@ const { once } = require('node:events');
 const { join } = require('node:path');
 
 /** @type {typeof import('./types.cjs').startKlog} */
-async function startKlog({ nodes, configs = {}, topics = [], registry, tls, sasl, file, args = [], ...unknown } = {}) {
+async function startKlog(options = {}) {
+  const { nodes, configs = {}, topics = [], registry, tls, sasl, file, port, firstNodeId, args = [], ...unknown } = options;
   if (Object.keys(unknown).length > 0) throw new TypeError(`unknown options for startKlog: ${Object.keys(unknown).join(', ')}`);
   const isList = typeof topics === 'string' || Array.isArray(topics);
   const topicList = isList ? [topics].flat() : Object.entries(topics).map(([name, partitions]) => `${name}:${partitions}`);
   const holder = launch([
-    ...['cluster', 'run', '--hold', ...flags({ nodes, tls, sasl, file, with: registry ? 'registry' : undefined })],
+    ...['cluster', 'run', '--hold', ...flags({ nodes, tls, sasl, file, port, firstNodeId, with: registry ? 'registry' : undefined })],
     ...topicList.map((topic) => `--topic=${topic}`),
     ...Object.entries(configs).map(([key, value]) => `--set=${key}=${value}`),
     ...args,
   ]);
   const details = JSON.parse((await holder.firstLine('stdout')) ?? (await holder.finish('cannot start the cluster')));
+  for (const warning of details.warnings ?? []) process.emitWarning(`klog: ${warning}`, 'KlogWarning');
   // A cluster that is never stopped must not keep Node.js running.
   holder.keepAlive(false);
 
   /** @type {import('./types.cjs').Klog['run']} */
   async function run(args, { input = '' } = {}) {
     if (!Array.isArray(args)) throw new TypeError("run takes an array, as in run(['topic', 'list'])");
-    const command = launch(args, details.cli_env);
+    // With --quiet, stderr has only warnings and errors.
+    const command = launch(['--quiet', ...args], details.cli_env);
     command.child.stdin.end(input);
-    return command.finish(`klog ${args.slice(0, 2).join(' ')} failed`);
+    const stdout = await command.finish(`klog ${args.slice(0, 2).join(' ')} failed`);
+    if (command.output.stderr) process.emitWarning(command.output.stderr.trim(), 'KlogWarning');
+    return stdout;
   }
   /** @param {string[]} args */
   const call = async (...args) => void (await run(args));
@@ -74,7 +79,8 @@ async function startKlog({ nodes, configs = {}, topics = [], registry, tls, sasl
       call('topic', 'wait', ...flags({ ...options, records, timeout: `${timeoutMs}ms` }), '--', topic),
     saveSnapshot: (name) => call('cluster', 'snapshot', 'save', '-y', '--', name),
     restoreSnapshot: (name) => call('cluster', 'snapshot', 'restore', '-y', '--', name),
-    reset: () => call('cluster', 'reset', '-y'),
+    reset: ({ keepTopics, timeoutMs } = {}) =>
+      call('cluster', 'reset', '-y', ...flags({ keepTopics, timeout: timeoutMs === undefined ? undefined : `${timeoutMs}ms` })),
     compact: (topic) => call('topic', 'compact', '--', topic),
     expire: (topic) => call('topic', 'expire', '--', topic),
   };

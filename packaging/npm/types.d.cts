@@ -15,6 +15,10 @@ export interface KlogOptions {
   sasl?: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512' | 'OAUTHBEARER';
   /** The path of a cluster.yaml. */
   file?: string;
+  /** The port of the first node. The others count up. Defaults to free ports. */
+  port?: number;
+  /** The id of the first node. The others count up. Defaults to 1. */
+  firstNodeId?: number;
   /** Other flags of `klog cluster run`. */
   args?: string[];
 }
@@ -49,16 +53,22 @@ export interface Klog extends AsyncDisposable {
   /** Returns the requests that the cluster handled while `body` ran. `all` includes heartbeats and empty fetches. */
   trace(filter: RequestFilter & { all?: boolean }, body: () => unknown): Promise<TracedRequest[]>;
 
-  /** Waits until the group has committed all existing records, or is stable with `members` members. */
-  waitForGroup(group: string, options?: { topic?: string; members?: number; timeoutMs?: number }): Promise<void>;
+  /**
+   * Waits until the group has committed all existing records, or is stable with `members` members.
+   * With `ready`, it waits instead until each member has a position, so that the group cannot miss a later record.
+   */
+  waitForGroup(group: string, options?: { topic?: string; members?: number; ready?: boolean; timeoutMs?: number }): Promise<void>;
   /** Waits until the topic has at least `records` committed records. */
   waitForTopic(topic: string, records: number, options?: { timeoutMs?: number }): Promise<void>;
 
   /** Saves the cluster's state, replacing any snapshot of that name. */
   saveSnapshot(name: string): Promise<void>;
   restoreSnapshot(name: string): Promise<void>;
-  /** Empties the cluster, then creates its initial topics and seed records again. The addresses stay the same. */
-  reset(): Promise<void>;
+  /**
+   * Empties the cluster, then creates its initial topics and seed records again. The addresses stay the same.
+   * With `keepTopics`, it deletes only the records, so that clients can stay open. `timeoutMs` limits the wait for consumers.
+   */
+  reset(options?: { keepTopics?: boolean; timeoutMs?: number }): Promise<void>;
   /** Compacts the topic now. */
   compact(topic: string): Promise<void>;
   /** Applies the topic's retention now. */
@@ -84,6 +94,10 @@ export interface FaultOptions extends RequestFilter {
   dropResponse?: boolean;
   times?: number;
   every?: number;
+  /** How many matching requests pass first. */
+  skip?: number;
+  /** Stores the records of a Produce request before it returns `error`. */
+  afterWrite?: boolean;
 }
 
 /** An entry of `klog cluster fault list --json`. */

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
+import sys
 import tempfile
+import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
@@ -14,18 +17,26 @@ from pathlib import Path
 from subprocess import DEVNULL, PIPE
 from typing import Any
 
-__all__ = ["Klog", "KlogError"]
+__all__ = ["Klog", "KlogError", "KlogWarning"]
+
+_WARNING_LINE = re.compile(r"(\S+: )?\S+ +(WARN|ERROR) ")
+_WARNINGS_MAX = 50
 
 
 class KlogError(RuntimeError):
     """klog failed. The message includes klog's own."""
 
 
+class KlogWarning(UserWarning):
+    """klog succeeded, but reported a problem such as an ignored config."""
+
+
 class Klog:
     """A running cluster on free ports. It is removed by `stop`, at the end of a `with` block, or when this process ends in any way.
 
     `nodes` defaults to 1. `configs` are broker configs. `topics` are `NAME[:PARTITIONS[:REPLICAS]]`, or a mapping of names to partition
-    counts. `sasl` is a mechanism, `file` is a cluster.yaml, and `args` are other flags of `klog cluster run`.
+    counts. `sasl` is a mechanism, `file` is a cluster.yaml, and `args` are other flags of `klog cluster run`. `port` and
+    `first_node_id` belong to the first node, and the others count up.
     """
 
     def __init__(
@@ -38,11 +49,14 @@ class Klog:
         tls: bool = False,
         sasl: str | None = None,
         file: str | os.PathLike[str] | None = None,
+        port: int | None = None,
+        first_node_id: int | None = None,
         args: Iterable[str] = (),
     ) -> None:
         if isinstance(topics, Mapping):
             topics = [f"{name}:{partitions}" for name, partitions in topics.items()]
         flags = _flags(nodes=nodes, tls=tls, sasl=sasl, file=file, **{"with": "registry" if registry else None})
+        flags += _flags(port=port, first_node_id=first_node_id)
         flags += [f"--topic={topic}" for topic in ([topics] if isinstance(topics, str) else topics)]
         flags += [f"--set={key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in (configs or {}).items()]
         self._binary = os.environ.get("KLOG") or _packaged_binary()
@@ -67,11 +81,20 @@ class Klog:
         self.registry_url: str | None = details["registry_url"]
         self.token_url: str | None = details["token_url"]
         self._cli_env: dict[str, str] = details["cli_env"]
+        try:
+            for warning in details.get("warnings", []):
+                warnings.warn(f"klog: {warning}", KlogWarning, stacklevel=2)
+        except KlogWarning:
+            # A filter has turned the warning into an error, so the caller gets no cluster to stop.
+            self.stop()
+            raise
 
     def __enter__(self) -> Klog:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, error_type: object = None, *_: object) -> None:
+        if error_type is not None and (lines := self.broker_warnings()):
+            print(f"warnings of the klog brokers:\n{lines}", file=sys.stderr)
         self.stop()
 
     def stop(self) -> None:
@@ -86,12 +109,25 @@ class Klog:
         """Runs a klog subcommand against this cluster and returns its stdout. Raises `KlogError` if it fails."""
         words = [str(arg) for arg in args]
         stdin = input.encode(errors="surrogateescape") if isinstance(input, str) else input
-        result = subprocess.run([self._binary, *words], input=stdin, capture_output=True, env={**os.environ, **self._cli_env})
+        # With --quiet, stderr has only warnings and errors.
+        result = subprocess.run([self._binary, "--quiet", *words], input=stdin, capture_output=True, env={**os.environ, **self._cli_env})
         if result.returncode != 0:
             # With --json, the error is on stdout.
             message = result.stderr + (result.stdout if "--json" in words else b"")
             raise _error(f"klog {' '.join(words[:2])} failed", message, result.returncode)
+        if result.stderr:
+            warnings.warn(result.stderr.decode(errors="replace").strip(), KlogWarning, stacklevel=2)
         return result.stdout.decode(errors="surrogateescape")
+
+    def broker_warnings(self) -> str:
+        """Returns the latest warnings and errors in the logs of the nodes and services. A removed cluster has none."""
+        try:
+            lines = [line for line in self.run("cluster", "logs").splitlines() if _WARNING_LINE.match(line)]
+        except KlogError:
+            return ""
+        # The timestamp follows the name of the node.
+        lines.sort(key=lambda line: re.sub(r"^\S+: ", "", line))
+        return "\n".join(lines[-_WARNINGS_MAX:])
 
     def add_fault(self, **flags: str | int) -> int:
         """Runs `klog cluster fault add` and returns the id: `add_fault(api="Produce", drop_response=True, times=1)`."""
@@ -132,9 +168,14 @@ class Klog:
                 raise KlogError(f"the trace is incomplete: use a narrower filter\n{stderr.decode()}")
             requests.extend(json.loads(line) for line in output)
 
-    def wait_for_group(self, group: str, *, topic: str | None = None, members: int | None = None, timeout: float = 30) -> None:
-        """Waits until the group has committed all existing records, or is stable with `members` members. `timeout` is in seconds."""
-        self.run("group", "wait", *_flags(topic=topic, members=members, timeout=f"{timeout * 1000:.0f}ms"), "--", group)
+    def wait_for_group(
+        self, group: str, *, topic: str | None = None, members: int | None = None, ready: bool = False, timeout: float = 30
+    ) -> None:
+        """Waits until the group has committed all existing records, or is stable with `members` members. `timeout` is in seconds.
+
+        With `ready`, it waits instead until each member has a position, so that the group cannot miss a later record.
+        """
+        self.run("group", "wait", *_flags(topic=topic, members=members, ready=ready, timeout=f"{timeout * 1000:.0f}ms"), "--", group)
 
     def wait_for_topic(self, topic: str, records: int, *, timeout: float = 30) -> None:
         """Waits until the topic has at least `records` committed records. `timeout` is in seconds."""
@@ -147,9 +188,13 @@ class Klog:
     def restore_snapshot(self, name: str) -> None:
         self.run("cluster", "snapshot", "restore", "-y", "--", name)
 
-    def reset(self) -> None:
-        """Empties the cluster, then creates its initial topics and seed records again. The addresses stay the same."""
-        self.run("cluster", "reset", "-y")
+    def reset(self, *, keep_topics: bool = False, timeout: float | None = None) -> None:
+        """Empties the cluster, then creates its initial topics and seed records again. The addresses stay the same.
+
+        With `keep_topics`, it deletes only the records, so that clients can stay open. `timeout` limits the wait for consumers, in seconds.
+        """
+        limit = None if timeout is None else f"{timeout * 1000:.0f}ms"
+        self.run("cluster", "reset", "-y", *_flags(keep_topics=keep_topics, timeout=limit))
 
     def compact(self, topic: str) -> None:
         """Compacts the topic now."""

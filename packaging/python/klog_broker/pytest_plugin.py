@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import Any
 
 import pytest
@@ -12,6 +12,19 @@ from . import Klog
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "klog(**options): the options of the klog fixture, as for klog_broker.Klog")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Adds the brokers' warnings to the report of a failed test, for each of its fixtures that is a cluster."""
+    report = (yield).get_result()
+    if not report.failed:
+        return
+    fixtures = getattr(item, "funcargs", None) or {}
+    clusters = {value.directory: value for value in fixtures.values() if isinstance(value, Klog)}
+    for cluster in clusters.values():
+        if lines := cluster.broker_warnings():
+            report.sections.append((f"warnings of the klog brokers at {cluster.brokers}", lines))
 
 
 @pytest.fixture

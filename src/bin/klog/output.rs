@@ -25,6 +25,9 @@ use self::report::Row;
 use crate::error::hints::HintContext;
 use crate::error::{Failure, SilentExit, classify, is_broken_pipe};
 
+/// The warnings since [`Output::record_warnings`], until they are taken.
+static RECORDED_WARNINGS: std::sync::Mutex<Option<Vec<String>>> = std::sync::Mutex::new(None);
+
 /// The output options of an invocation, and the methods that print according to them.
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
@@ -120,6 +123,24 @@ impl Output {
     /// Prints a problem that does not end the command, even with `-q`.
     pub fn warn(&self, text: impl AsRef<str>) {
         self.print_message(text.as_ref());
+        if let Ok(mut recorded) = RECORDED_WARNINGS.lock()
+            && let Some(warnings) = recorded.as_mut()
+        {
+            warnings.push(sanitize(text.as_ref()));
+        }
+    }
+
+    /// Keeps a copy of each later warning for [`Output::take_warnings`].
+    pub fn record_warnings(&self) {
+        if let Ok(mut recorded) = RECORDED_WARNINGS.lock() {
+            *recorded = Some(Vec::new());
+        }
+    }
+
+    /// Returns the recorded warnings, and stops recording.
+    pub fn take_warnings(&self) -> Vec<String> {
+        let Ok(mut recorded) = RECORDED_WARNINGS.lock() else { return Vec::new() };
+        recorded.take().unwrap_or_default()
     }
 
     /// Like [`Output::info`], for a message that both the Kafka client's and the registry client's
@@ -139,7 +160,7 @@ impl Output {
         }
         printed.push(text.clone());
         drop(printed);
-        self.print_message(&text);
+        self.warn(&text);
     }
 
     /// Prints a message if `-v` is set.

@@ -16,6 +16,19 @@ const ERROR_CODES_END: i16 = 256;
 /// The APIs whose responses have no throttle time.
 const UNTHROTTLED: [Api; 4] =
     [Api::SaslHandshake, Api::SaslAuthenticate, Api::WriteTxnMarkers, Api::DescribeQuorum];
+/// The errors that may follow a write. Clients resend the same batch after them, or count it as
+/// stored. After any other, some clients give its sequence numbers to new records, which the log
+/// would acknowledge as duplicates without storing them.
+const AFTER_WRITE_ERRORS: [ErrorCode; 8] = [
+    ErrorCode::RequestTimedOut,
+    ErrorCode::NotEnoughReplicasAfterAppend,
+    ErrorCode::NotEnoughReplicas,
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::LeaderNotAvailable,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::KafkaStorageError,
+    ErrorCode::DuplicateSequenceNumber,
+];
 
 /// A fault as a user wrote it. The fields are the flags of `klog cluster fault add`, and the keys
 /// of a fault in `cluster.yaml`.
@@ -38,6 +51,11 @@ pub struct FaultSpec {
     pub drop_response: bool,
     pub times: Option<u64>,
     pub every: Option<u64>,
+    // Nodes of earlier releases reject unknown keys, so these are written only if they are set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skip: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub after_write: bool,
 }
 
 /// A valid fault.
@@ -47,8 +65,12 @@ pub struct RequestFault {
     pub(crate) action: Action,
     /// The limit on hits in the whole cluster.
     pub(crate) times: Option<u64>,
-    /// The fault fires on each match whose number is a multiple of this.
+    /// The fault fires on each match whose number, counted after `skip`, is a multiple of this.
     pub(crate) every: u64,
+    /// How many matches pass first.
+    pub(crate) skip: u64,
+    /// Whether the error of a Produce request follows the write.
+    pub(crate) is_after_write: bool,
 }
 
 /// The requests that a fault or a trace applies to. Every field that is set must match.
@@ -105,7 +127,21 @@ impl FaultSpec {
         if self.times == Some(0) || self.every == Some(0) {
             return Err("'times' and 'every' must be at least 1".to_owned());
         }
-        Ok(RequestFault { filter, action, times: self.times, every: self.every.unwrap_or(1) })
+        if self.after_write {
+            check_after_write(&filter, action)?;
+        }
+
+        // This error tells a producer that its records are stored, so they must be.
+        let claims_write = action == Action::Error(ErrorCode::DuplicateSequenceNumber)
+            && filter.api.is_none_or(|api| api == Api::Produce);
+        Ok(RequestFault {
+            filter,
+            action,
+            times: self.times,
+            every: self.every.unwrap_or(1),
+            skip: self.skip.unwrap_or(0),
+            is_after_write: self.after_write || claims_write,
+        })
     }
 
     /// Validates only the fields that select requests. Rejects a filter that no request can match.
@@ -141,7 +177,8 @@ impl FaultSpec {
 impl RequestFault {
     /// Returns how often the fault has fired after this many matches.
     pub(crate) fn hits(&self, matches_count: u64) -> u64 {
-        (matches_count / self.every).min(self.times.unwrap_or(u64::MAX))
+        let counted = matches_count.saturating_sub(self.skip);
+        (counted / self.every).min(self.times.unwrap_or(u64::MAX))
     }
 }
 
@@ -149,6 +186,11 @@ impl Action {
     /// Returns whether the action is possible for requests of `api`.
     pub fn applies_to(self, api: Api) -> bool {
         !(matches!(self, Action::Throttle(_)) && UNTHROTTLED.contains(&api))
+    }
+
+    /// Returns whether the action decides the outcome of its targets, so that no later one can.
+    pub fn is_exclusive(self) -> bool {
+        !matches!(self, Action::Delay(_) | Action::Throttle(_))
     }
 
     /// Returns the name of the action's flag.
@@ -207,6 +249,21 @@ impl fmt::Display for Filter {
             .collect();
         if set.is_empty() { f.write_str("all requests") } else { f.write_str(&set.join(" ")) }
     }
+}
+
+fn check_after_write(filter: &Filter, action: Action) -> Result<(), String> {
+    let (Some(Api::Produce), Action::Error(code)) = (filter.api, action) else {
+        return Err("'after-write' needs the API Produce and an error, such as REQUEST_TIMED_OUT"
+            .to_owned());
+    };
+    if AFTER_WRITE_ERRORS.contains(&code) {
+        return Ok(());
+    }
+    Err(format!(
+        "{code} cannot follow a write, because a producer may then reuse the batch's sequence \
+         numbers and lose records; use one of {}",
+        AFTER_WRITE_ERRORS.map(ErrorCode::name).join(", ")
+    ))
 }
 
 fn allows(wanted: &Option<String>, actual: Option<&str>) -> bool {

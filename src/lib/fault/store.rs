@@ -81,15 +81,23 @@ impl StoredFault {
 
     /// Describes the fault. `match` and `effect` are summaries for display.
     pub fn to_json(&self) -> Value {
-        let RequestFault { filter, action, times, every } = &self.fault;
+        let RequestFault { filter, action, times, every, skip, is_after_write } = &self.fault;
         let (error, delay, throttle) = match action {
             Action::Error(code) => (Some(code.name()), None, None),
             Action::Delay(time) => (None, Some(time.as_millis() as u64), None),
             Action::Throttle(time) => (None, None, Some(time.as_millis() as u64)),
             Action::Disconnect | Action::DropResponse => (None, None, None),
         };
-        let effect =
-            if *every == 1 { action.to_string() } else { format!("{action} every {every}") };
+        let mut effect = action.to_string();
+        if *is_after_write {
+            effect.push_str(" after write");
+        }
+        if *skip > 0 {
+            effect = format!("{effect} skip {skip}");
+        }
+        if *every > 1 {
+            effect = format!("{effect} every {every}");
+        }
         json!({
             "id": self.id,
             "api": filter.api.map(|api| api.name()),
@@ -105,6 +113,8 @@ impl StoredFault {
             "throttle_ms": throttle,
             "times": times,
             "every": every,
+            "skip": skip,
+            "after_write": is_after_write,
             "hits": self.hits(),
             "active": self.is_active(),
             "match": filter.to_string(),

@@ -2,7 +2,9 @@
 //! clients react.
 
 mod apis;
+mod producers;
 mod trace;
+mod waiting;
 
 use std::fs;
 
@@ -327,6 +329,9 @@ fn invalid_faults_are_usage_errors() {
         ("--disconnect --times 0", "at least 1"),
         ("--api Fetch -g billing --disconnect", "cannot be matched by group"),
         ("--api SaslHandshake --throttle 1s", "no throttle time"),
+        ("--error REQUEST_TIMED_OUT --after-write", "needs the API Produce"),
+        ("--api Produce --disconnect --after-write", "and an error"),
+        ("--api Produce --error INVALID_RECORD --after-write", "use one of REQUEST_TIMED_OUT"),
     ] {
         sandbox.cluster(&format!("fault add {flags}")).assert_failure(2, &[expected]);
     }

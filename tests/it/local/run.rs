@@ -394,6 +394,31 @@ fn hold_ends_with_its_parent_even_if_stdin_stays_open() {
 }
 
 #[test]
+fn hold_takes_a_port_and_a_first_node_id_and_reports_warnings() {
+    let (command, temporary) =
+        cluster_run(&["--hold", "-n2", "--first-node-id=0", "--set=node.id=7"]);
+    let (mut run, details) = hold(command, temporary);
+    let warnings = details["warnings"].as_array().unwrap();
+    assert_eq!(warnings.len(), 1);
+    assert!(warnings[0].as_str().unwrap().starts_with("node.id is ignored"), "{warnings:?}");
+    let directory = Path::new(details["directory"].as_str().unwrap());
+    assert_eq!(
+        [0, 1, 2].map(|id| directory.join(format!("node-{id}")).exists()),
+        [true, true, false]
+    );
+
+    // A fixed port is never replaced by a free one.
+    let port = details["brokers"].as_str().unwrap().rsplit(':').next().unwrap();
+    let (mut command, _temporary) = cluster_run(&["--hold", "--port", port]);
+    let output = command.output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stderr).contains(port), "{output:?}");
+
+    drop(run.child.stdin.take());
+    assert_eq!(run.end().0, Some(0));
+}
+
+#[test]
 fn hold_fails_if_a_node_died() {
     let (command, temporary) = cluster_run(&["--hold"]);
     let (mut run, _) = hold(command, temporary);
@@ -415,6 +440,8 @@ fn invalid_topics_and_a_command_with_hold_are_usage_errors() {
         "--topic=a:1:x",
         "--topic=a:1:1:1",
         "--topic=a:1:70000",
+        "--port=x",
+        "--first-node-id=-1",
         "true",
     ] {
         let (mut command, temporary) = cluster_run(&["--hold", wrong]);

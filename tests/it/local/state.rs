@@ -387,6 +387,35 @@ fn stored(sandbox: &Sandbox, topic: &str, text: &str) -> [bool; 3] {
 }
 
 #[test]
+fn compact_succeeds_while_a_producer_writes_tombstones() {
+    let configs = "{cleanup.policy: compact, delete.retention.ms: 0}";
+    let sandbox = start(3, &format!("topics: {{prices: {{replicas: 3, configs: {configs}}}}}"));
+    let brokers = sandbox.brokers();
+    let mut connections: Vec<_> =
+        brokers.split(',').map(|address| RawConnection::connect(address).unwrap()).collect();
+    let mut batch = BatchBuilder::new(BatchOptions::default());
+    batch.append(0, Some(b"tea"), None, &[]).unwrap();
+    let tombstone = Produce::to("prices").acks(1).batch(0, batch.finish()).build();
+
+    std::thread::scope(|scope| {
+        let compactions = scope.spawn(|| {
+            for _ in 0..8 {
+                sandbox.produce("prices -K = -Z", "milk=1\nmilk=\n");
+                stdout(&sandbox, "topic compact prices");
+                let keys = stdout(&sandbox, "consume prices -e -f %k,");
+                assert!(!keys.contains("milk"), "the earlier tombstone is removed");
+            }
+        });
+        while !compactions.is_finished() {
+            // Only the leader accepts it.
+            for connection in &mut connections {
+                connection.call(9, &tombstone);
+            }
+        }
+    });
+}
+
+#[test]
 fn compact_and_expire_finish_on_every_replica() {
     let compacted =
         "{cleanup.policy: compact, min.cleanable.dirty.ratio: 1, min.compaction.lag.ms: 3600000}";

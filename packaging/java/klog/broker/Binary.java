@@ -30,28 +30,43 @@ final class Binary {
     private static Path extract() throws IOException {
         String platform = (System.getProperty("os.name") + "-" + System.getProperty("os.arch")).replace("Linux", "linux");
         String resources = platform.replace("amd64", "x86_64").replace("Mac OS X-aarch64", "darwin-arm64") + "/";
-        try (InputStream digest = Binary.class.getResourceAsStream(resources + "sha256");
-                InputStream content = Binary.class.getResourceAsStream(resources + "klog")) {
+        String version;
+        try (InputStream digest = Binary.class.getResourceAsStream(resources + "sha256")) {
             if (digest == null) throw new KlogException("the klog-broker jar has no binary for " + platform, null);
-            String cache = variable("XDG_CACHE_HOME", variable("HOME", System.getProperty("user.home")) + "/.cache");
-            Path binary = Path.of(cache, "klog", "bin", new String(digest.readAllBytes(), UTF_8), "klog").toAbsolutePath();
-            if (Files.isExecutable(binary)) return binary;
-            // Other JVMs may be extracting it too.
-            Path partial = Files.createTempFile(Files.createDirectories(binary.getParent()), "klog", ".partial");
-            try {
-                try (OutputStream output = Files.newOutputStream(partial)) {
-                    content.transferTo(output);
-                }
-                Files.setPosixFilePermissions(partial, PosixFilePermissions.fromString("rwxr-xr-x"));
-                // Replacing a binary that another JVM already runs would stop that cluster from starting its nodes.
-                Files.createLink(binary, partial);
-            } catch (FileAlreadyExistsException lostRace) {
-                return binary;
-            } finally {
-                Files.delete(partial);
-            }
-            return binary;
+            version = new String(digest.readAllBytes(), UTF_8);
         }
+
+        String cache = variable("XDG_CACHE_HOME", variable("HOME", System.getProperty("user.home")) + "/.cache");
+        try {
+            return extractTo(Path.of(cache, "klog", "bin", version), resources);
+        } catch (IOException unwritable) {
+            // The directory is new and private, because another user could plant a binary under a predictable name.
+            Path directory = Files.createTempDirectory("klog-bin");
+            directory.toFile().deleteOnExit();
+            directory.resolve("klog").toFile().deleteOnExit();
+            return extractTo(directory, resources);
+        }
+    }
+
+    private static Path extractTo(Path directory, String resources) throws IOException {
+        Path binary = directory.resolve("klog").toAbsolutePath();
+        if (Files.isExecutable(binary)) return binary;
+
+        // Other JVMs may be extracting it too.
+        Path partial = Files.createTempFile(Files.createDirectories(directory), "klog", ".partial");
+        try (InputStream content = Binary.class.getResourceAsStream(resources + "klog")) {
+            try (OutputStream output = Files.newOutputStream(partial)) {
+                content.transferTo(output);
+            }
+            Files.setPosixFilePermissions(partial, PosixFilePermissions.fromString("rwxr-xr-x"));
+            // Replacing a binary that another JVM already runs would stop that cluster from starting its nodes.
+            Files.createLink(binary, partial);
+        } catch (FileAlreadyExistsException lostRace) {
+            return binary;
+        } finally {
+            Files.delete(partial);
+        }
+        return binary;
     }
 
     private static String variable(String name, String fallback) {

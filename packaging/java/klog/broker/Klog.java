@@ -5,9 +5,11 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -19,6 +21,8 @@ import java.util.stream.Stream;
  */
 public final class Klog implements AutoCloseable {
     private static final byte[] NO_INPUT = {};
+    private static final Pattern WARNING_LINE = Pattern.compile("^(\\S+: )?\\S+ +(WARN|ERROR) ");
+    private static final int WARNINGS_MAX = 50;
 
     private final Command holder;
     private final Map<String, Object> details;
@@ -27,6 +31,8 @@ public final class Klog implements AutoCloseable {
         holder = new Command(args, Map.of());
         String line = holder.stdout.firstLine();
         details = Json.parse(line.isEmpty() ? holder.finish(NO_INPUT, "cannot start the cluster") : line);
+        List<String> warnings = Json.cast(details.getOrDefault("warnings", List.of()));
+        for (String warning : warnings) System.err.println("klog: " + warning);
     }
 
     public static Builder builder() {
@@ -73,6 +79,16 @@ public final class Klog implements AutoCloseable {
         /** Reads a cluster.yaml. */
         public Builder file(Path path) {
             return args("--file=" + path);
+        }
+
+        /** Sets the port of the first node. The others count up. The default is free ports. */
+        public Builder port(int port) {
+            return args("--port=" + port);
+        }
+
+        /** Sets the id of the first node, which defaults to 1. The others count up. */
+        public Builder firstNodeId(int id) {
+            return args("--first-node-id=" + id);
         }
 
         /** Passes other flags of {@code klog cluster run}. */
@@ -148,7 +164,25 @@ public final class Klog implements AutoCloseable {
     /** Like {@link #run}, with input for the subcommand's stdin. */
     public String runWithInput(String input, String... args) {
         String what = "klog " + String.join(" ", List.of(args).subList(0, Math.min(2, args.length))) + " failed";
-        return new Command(List.of(args), detail("cli_env")).finish(input.getBytes(UTF_8), what);
+        // With --quiet, stderr has only warnings and errors.
+        Command command = new Command(List.of(words("--quiet", args)), detail("cli_env"));
+        String stdout = command.finish(input.getBytes(UTF_8), what);
+        System.err.print(command.stderr.text());
+        return stdout;
+    }
+
+    /** Returns the latest warnings and errors in the logs of the nodes and services. A removed cluster has none. */
+    public String brokerWarnings() {
+        String logs;
+        try {
+            logs = run("cluster", "logs");
+        } catch (KlogException removed) {
+            return "";
+        }
+        // The timestamp follows the name of the node.
+        Comparator<String> byTime = Comparator.comparing(line -> line.replaceFirst("^\\S+: ", ""));
+        List<String> lines = logs.lines().filter(WARNING_LINE.asPredicate()).sorted(byTime).collect(Collectors.toList());
+        return String.join("\n", lines.subList(Math.max(0, lines.size() - WARNINGS_MAX), lines.size()));
     }
 
     /** Runs {@code klog cluster fault add} and returns the id: {@code addFault("--api=Produce", "--drop-response", "--times=1")}. */
@@ -191,7 +225,10 @@ public final class Klog implements AutoCloseable {
         return lines.lines().map(Json::<Map<String, Object>>parse).collect(Collectors.toList());
     }
 
-    /** Waits until the group has committed all existing records. The flags are those of {@code klog group wait}, such as --members=2. */
+    /**
+     * Waits until the group has committed all existing records. The flags are those of {@code klog group wait}, such as --members=2.
+     * With --ready, it waits instead until each member has a position, so that the group cannot miss a later record.
+     */
     public void waitForGroup(String group, String... flags) {
         run(words("group wait", flags, "--", group));
     }
@@ -213,6 +250,14 @@ public final class Klog implements AutoCloseable {
     /** Empties the cluster, then creates its initial topics and seed records again. The addresses stay the same. */
     public void reset() {
         run("cluster", "reset", "-y");
+    }
+
+    /**
+     * Deletes only the records and loads the seed records again, so that clients can stay open. The flags are those of
+     * {@code klog cluster reset}, such as {@code "--timeout=30s"}.
+     */
+    public void resetKeepingTopics(String... flags) {
+        run(words("cluster reset -y --keep-topics", flags));
     }
 
     /** Compacts the topic now. */

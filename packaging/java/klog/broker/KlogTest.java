@@ -33,5 +33,11 @@ public @interface KlogTest {
 
     String file() default "";
 
+    /** The port of the first node. 0 selects free ports. */
+    int port() default 0;
+
+    /** The id of the first node. -1 selects the ids in the file, or else 1. */
+    int firstNodeId() default -1;
+
     String[] args() default {};
 }

@@ -32,7 +32,7 @@ pub struct WriteCoalescer {
     pub connection_number: ConnectionNumber,
     /// The trace that this inter-broker connection polls.
     pub trace: Option<AttachedTrace>,
-    /// What a consumer has fetched on this connection, on a local cluster.
+    /// The client of this connection and what it has fetched, on a local cluster.
     pub fetches: Option<Arc<Mutex<ConnectionFetches>>>,
     /// The partitions that request faults fail in the request that is starting.
     pub injected: InjectedErrors,

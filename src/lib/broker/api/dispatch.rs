@@ -198,6 +198,16 @@ fn route(
         return Ok(internal::in_order(cx, api, coalescer.connection_number, reply));
     }
 
+    if matches!(api, Api::Fetch | Api::ShareFetch) && cx.node.interceptor.is_local_cluster() {
+        return Interception::begin_fetch(cx, responder, body, out, coalescer);
+    }
+
+    if coalescer.fetches.is_none()
+        && let Some(history) = &cx.node.fetch_history
+    {
+        coalescer.fetches = Some(history.add_client(cx.client_name()));
+    }
+
     match Interception::of(cx, responder, &body) {
         None => serve(cx, responder, body, out, coalescer),
         Some(interception) => interception.begin(out, coalescer),

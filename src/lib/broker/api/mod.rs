@@ -10,5 +10,6 @@ pub mod node;
 pub mod reply;
 
 mod handlers;
+mod late_faults;
 mod quotas;
 mod sequence_gaps;

@@ -17,6 +17,7 @@ use crate::wire::header::RequestHeader;
 use super::buffer::ResponseBuffer;
 use super::coalescer::WriteCoalescer;
 use super::context::Context;
+use super::late_faults::{LateFaults, ResponseOptions};
 use super::quotas::RequestUsage;
 
 /// The request gets no response, and the connection is closed.
@@ -113,6 +114,16 @@ impl Responder {
             is_traced: false,
             request_bytes,
             received_at: None,
+        }
+    }
+
+    /// Applies the faults that were added while a fetch was waiting.
+    pub(super) fn with_late_faults(self, late_faults: Option<&LateFaults>) -> Responder {
+        match late_faults.and_then(LateFaults::response_options) {
+            Some(ResponseOptions { throttle_ms, is_traced }) => {
+                Responder { throttle_ms, is_traced, ..self }
+            }
+            None => self,
         }
     }
 

@@ -1,5 +1,5 @@
 //! Keeps an idempotent producer's pipelined batches from overtaking one that was rejected with a
-//! retriable error.
+//! retriable error, or by a request fault.
 //!
 //! The cause of the error can disappear between two batches: this node becomes the leader, learns
 //! of the topic, finds a coordinator, or has enough in-sync replicas again. If the producer is new
@@ -36,7 +36,7 @@ impl Gap {
 }
 
 impl SequenceGaps {
-    /// Records that the first batch in `records` was rejected with a retriable error.
+    /// Records that the first batch in `records` was rejected, and may be retried.
     pub fn record_rejected(&mut self, partition: impl Hash, records: &[u8]) {
         if let Ok(view) = BatchView::first(records) {
             self.record_rejected_batch(partition, view.header());

@@ -279,12 +279,12 @@ impl FetchSessions {
         Ok(context)
     }
 
-    /// Returns all partitions of a session, and makes its next request read the idle ones too,
-    /// because a request fault may fail them.
+    /// Returns all partitions of a session, and makes its waiting or next request read the idle
+    /// ones too, because a request fault may fail them.
     pub(crate) fn activate_all(&mut self, id: i32) -> Vec<(TopicRef, i32)> {
-        let Some(session) = self.sessions.get_mut(&id) else { return Vec::new() };
-        while let Some((position, (partition, _))) = session.idle.pop_first() {
-            session.partitions.insert(position, partition);
+        let Some(session) = self.sessions.get(&id) else { return Vec::new() };
+        for (_, watch) in session.idle.values() {
+            watch.mark();
         }
         session.positions.keys().cloned().collect()
     }

@@ -37,6 +37,13 @@ pub struct Rules {
     pub traces: Vec<Arc<Trace>>,
 }
 
+impl Rules {
+    /// Returns the id of the newest fault, or 0. Faults that are added later have higher ids.
+    pub fn newest_id(&self) -> u64 {
+        self.faults.last().map_or(0, |fault| fault.id)
+    }
+}
+
 impl Interceptor {
     /// Loads the faults if this process is a node of a local cluster.
     pub fn from_environment() -> Interceptor {
@@ -52,6 +59,23 @@ impl Interceptor {
     #[inline]
     pub fn is_active(&self) -> bool {
         self.is_active.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether this node can get faults.
+    pub fn is_local_cluster(&self) -> bool {
+        self.dir.is_some()
+    }
+
+    /// Waits for a fault that is newer than `id`, and returns the rules that have it.
+    pub async fn added_after(&self, id: u64) -> Arc<Rules> {
+        loop {
+            let loaded = self.loaded.notified();
+            let rules = self.rules();
+            if rules.newest_id() > id {
+                return rules;
+            }
+            loaded.await;
+        }
     }
 
     /// Returns the current faults and traces.

@@ -139,8 +139,11 @@ impl Nodes<'_> {
             earlier.iter().map(|(_, response)| response.metadata_index).max().unwrap_or(0);
         let target = |partition: &PartitionInfo| {
             let leader = states_of(earlier, partition).find(|(_, replica)| replica.is_leader);
-            let (start_offset, end_offset) =
-                leader.map_or((0, 0), |(_, leader)| (leader.start_offset, leader.end_offset));
+            let start_offset = leader.map_or(0, |(_, leader)| leader.start_offset);
+            // During an election, the shortest log has the offsets that any new leader keeps.
+            let shortest =
+                states_of(earlier, partition).min_by_key(|(_, replica)| replica.end_offset);
+            let end_offset = leader.or(shortest).map_or(0, |(_, replica)| replica.end_offset);
             RequestPartition { index: partition.index.get(), start_offset, end_offset }
         };
         let call_one = |id: &BrokerId| {

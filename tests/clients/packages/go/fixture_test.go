@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"reflect"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -126,4 +127,16 @@ func TestSnapshotsAndLogMaintenance(t *testing.T) {
 	must(klog.Run("topic", "config", "set", "orders", "retention.ms=1"))
 	ok(klog.Expire("orders"))
 	equal(t, consume(), "")
+}
+
+func TestWarningsPortAndFirstNodeID(t *testing.T) {
+	klog := klogtest.Start(t, klogtest.FirstNodeID(0), klogtest.Config("node.id", "7"))
+	if len(klog.Warnings) != 1 || !strings.Contains(klog.Warnings[0], "node.id is ignored") {
+		t.Errorf("warnings: %q", klog.Warnings)
+	}
+	must(klog.Run("cluster", "logs", "0"))
+	_, port, _ := strings.Cut(klog.Brokers, ":")
+	if _, err := klogtest.New(klogtest.Port(must(strconv.Atoi(port)))); err == nil || !strings.Contains(err.Error(), port) {
+		t.Errorf("a second cluster on port %s: %v", port, err)
+	}
 }

@@ -1,6 +1,7 @@
 // The installed npm package, with KafkaJS.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
@@ -28,6 +29,7 @@ async function roundTrip(klog) {
   const consumer = kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 });
   await consumer.subscribe({ topic: 'orders', fromBeginning: true });
   const message = await new Promise((resolve, reject) => consumer.run({ eachMessage: ({ message }) => resolve(message) }).catch(reject));
+  await klog.waitForGroup('billing', { ready: true });
   await klog.waitForGroup('billing', { topic: 'orders' });
   await consumer.disconnect();
   assert.equal(String(message.value), 'tea');
@@ -100,4 +102,15 @@ test('snapshots and log maintenance', async (t) => {
   await klog.run(['topic', 'config', 'set', 'orders', 'retention.ms=1']);
   await klog.expire('orders');
   assert.equal(await consume(), '');
+});
+
+test('warnings, port and first node id', async (t) => {
+  const warned = once(process, 'warning');
+  const klog = await start(t, { firstNodeId: 0, configs: { 'node.id': 7 } });
+  assert.match((await warned)[0].message, /node.id is ignored/);
+  assert.equal(JSON.parse(await klog.run(['cluster', 'status', '--json'])).nodes[0].id, 0);
+  const port = klog.brokers.split(':')[1];
+  await assert.rejects(startKlog({ port: Number(port) }), new RegExp(port));
+  await klog.addFault({ api: 'Produce', error: 'REQUEST_TIMED_OUT', afterWrite: true, skip: 2 });
+  assert.equal((await klog.faults())[0].effect, 'error REQUEST_TIMED_OUT after write skip 2');
 });

@@ -3,12 +3,14 @@
 import json
 import os
 import signal
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer
-from klog_broker import Klog, KlogError
+from klog_broker import Klog, KlogError, KlogWarning
 
 
 def round_trip(klog):
@@ -69,6 +71,40 @@ def test_start_failure_has_klogs_message():
         Klog(topics=["orders:1:3"])
 
 
+def test_port_and_first_node_id():
+    with Klog(first_node_id=0) as klog:
+        assert json.loads(klog.run("cluster", "status", "--json"))["nodes"][0]["id"] == 0
+        port = klog.brokers.split(":")[1]
+        with pytest.raises(KlogError, match=port):
+            Klog(port=int(port))
+
+
+def test_warnings_of_the_start_and_of_commands():
+    configs = {"node.id": 7, "log.cleanup.policy": "compact", "log.cleaner.min.compaction.lag.ms": 3600000}
+    with pytest.warns(KlogWarning, match="node.id is ignored"):
+        klog = Klog(configs=configs)
+    with klog:
+        klog.run("produce", "orders", "-k", "key", input="tea\n")
+        with pytest.warns(KlogWarning, match="min.compaction.lag.ms"):
+            klog.compact("orders")
+
+
+def test_a_failed_test_shows_the_brokers_warnings(tmp_path):
+    test = 'import pytest\n@pytest.mark.klog(configs={"num.io.threads": 1})\ndef test_fails(klog): assert False\n'
+    (tmp_path / "test_failing.py").write_text(test)
+    output = subprocess.run([sys.executable, "-m", "pytest", tmp_path], capture_output=True, text=True).stdout
+    assert "no effect in klog: num.io.threads" in output
+    assert " INFO " not in output
+
+
+@pytest.mark.klog(topics=["orders"])
+def test_a_fault_after_the_write(klog):
+    klog.add_fault(api="Produce", error="REQUEST_TIMED_OUT", after_write=True, skip=1, times=1)
+    for value in "ab":
+        klog.run("produce", "orders", "-X", "enable.idempotence=false", input=value)
+    assert klog.run("consume", "orders", "-e") == "a\nb\nb\n"
+
+
 def test_stop_reports_a_crashed_node():
     klog = Klog()
     os.kill(json.loads(klog.run("cluster", "status", "--json"))["nodes"][0]["pid"], signal.SIGKILL)
@@ -93,6 +129,8 @@ def test_faults_trace_and_waiting(klog):
         pass
     klog.wait_for_topic("orders", 1)
     klog.wait_for_group("billing", topic="orders")
+    with pytest.raises(KlogError, match="its state is Empty"):
+        klog.wait_for_group("billing", ready=True, timeout=0)
     with pytest.raises(KlogError, match="orders"):
         klog.wait_for_topic("orders", 2, timeout=0.5)
 

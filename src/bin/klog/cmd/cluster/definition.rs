@@ -202,7 +202,8 @@ pub fn warn_ignored_configs(plan: &klog::cluster::Plan, out: Output) {
     for (keys, instead) in [
         (
             &["node.id", "broker.id", "controller.quorum.voters"][..],
-            "node ids start at 1, or come from the file given to 'klog cluster up -f'",
+            "node ids start at 1, or come from the file given to 'klog cluster up -f' or from \
+             'klog cluster run --first-node-id'",
         ),
         (&["log.dirs", "log.dir"], "set the data directory with 'klog cluster up --data DIR'"),
     ] {
@@ -223,7 +224,7 @@ pub fn warn_ignored_configs(plan: &klog::cluster::Plan, out: Output) {
     if all().any(|settings| settings.contains_key("listeners")) {
         out.warn(
             "the first address in listeners is ignored in a local cluster: set the ports with \
-             'klog cluster up --port'",
+             'klog cluster up --port' or 'klog cluster run --port'",
         );
     }
 

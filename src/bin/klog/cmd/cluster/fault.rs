@@ -54,6 +54,11 @@ struct AddArgs {
     /// The matching partitions, topics or groups are not applied, and the others succeed.
     #[arg(long, value_name = "NAME")]
     error: Option<String>,
+    /// Store the records before returning --error
+    ///
+    /// Needs --api Produce and an error that producers retry, such as REQUEST_TIMED_OUT.
+    #[arg(long)]
+    after_write: bool,
     /// Wait before handling the request, e.g. 2s
     #[arg(long, value_name = "DURATION")]
     delay: Option<String>,
@@ -74,6 +79,9 @@ struct AddArgs {
     /// Hit only every Nth matching request
     #[arg(long, value_name = "N")]
     every: Option<u64>,
+    /// Let the first N matching requests pass
+    #[arg(long, value_name = "N")]
+    skip: Option<u64>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -124,6 +132,11 @@ pub fn command() -> Subcommand {
                 "Store a batch without acknowledging it",
             ),
             (
+                "klog cluster fault add --api Produce --error REQUEST_TIMED_OUT --after-write \
+                 --skip 2 --times 1",
+                "Store the third write, and report a timeout",
+            ),
+            (
                 "klog cluster fault add --api Fetch --client-id billing --delay 2s --every 10",
                 "Slow down one consumer",
             ),
@@ -164,6 +177,8 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         drop_response,
         times,
         every,
+        skip,
+        after_write,
         cluster,
     } = args;
     let spec = FaultSpec {
@@ -174,6 +189,8 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         drop_response,
         times,
         every,
+        skip,
+        after_write,
         ..filter.into()
     };
     spec.parse().map_err(Failure::usage)?;

@@ -5,13 +5,13 @@ mod hold;
 use std::ffi::OsString;
 
 use klog::cluster::{
-    self, CommandOutcome, Died, Environment, NODES_DEFAULT, Plan, ShutdownSignal, State,
-    TemporaryCluster, Topic, numbered,
+    self, CommandOutcome, DescribedNode, Died, Environment, NODES_DEFAULT, Plan, PortChoice,
+    ShutdownSignal, State, TemporaryCluster, Topic, numbered,
 };
-use klog::types::TopicName;
+use klog::types::{BrokerId, TopicName};
 
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
-use super::{current_exe, interruptible_by, runtime, services};
+use super::{current_exe, interruptible_by, parse_port, runtime, services};
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
@@ -23,6 +23,16 @@ struct RunArgs {
     /// Number of nodes [default: 3, or 1 with --hold]
     #[arg(short, long, value_name = "N", value_parser = parse_node_count)]
     nodes: Option<usize>,
+    /// Port of the first node [default: auto]
+    ///
+    /// The other nodes use the following ports. Runs with the same port cannot be parallel.
+    #[arg(long, value_name = "PORT|auto", value_parser = parse_port)]
+    port: Option<PortChoice>,
+    /// ID of the first node [default: 1]
+    ///
+    /// The other nodes get the following IDs. This also replaces the IDs in a file.
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
+    first_node_id: Option<i32>,
     #[command(flatten)]
     definition: DefinitionArgs,
     /// Create a topic (repeatable)
@@ -84,6 +94,10 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
             .into());
     }
 
+    if args.hold {
+        out.record_warnings();
+    }
+
     let (description, environment) = args.definition.load(out)?;
     let default_count = if args.hold { 1 } else { NODES_DEFAULT };
     let mut nodes =
@@ -91,6 +105,9 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     // Concurrent runs may share the file.
     for node in &mut nodes {
         node.port = None;
+    }
+    if let Some(first_id) = args.first_node_id {
+        renumber(&mut nodes, first_id)?;
     }
     let mut topics = description.topics;
     for topic in args.topic {
@@ -109,7 +126,7 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
         nodes.len(),
         args.definition.broker_configs(description.settings)?,
     );
-    let plan = Plan { nodes: Some(nodes), topics, ..plan };
+    let plan = Plan { nodes: Some(nodes), port: args.port, topics, ..plan };
     warn_ignored_configs(&plan, out);
     let ended = runtime()?.block_on(run_command(&plan, &environment, argv, out))?;
 
@@ -171,6 +188,17 @@ async fn run_command(
         let name = argv.first().map(|word| word.to_string_lossy()).unwrap_or_default();
         Failure::failed("command", format!("cannot run {name}: {error}")).into()
     })
+}
+
+/// Gives the nodes consecutive ids.
+fn renumber(nodes: &mut [DescribedNode], first_id: i32) -> Result<(), Failure> {
+    for (index, node) in (0..).zip(nodes) {
+        node.id = first_id.checked_add(index).and_then(BrokerId::new).ok_or_else(|| {
+            Failure::usage(format!("--first-node-id {first_id} leaves too few ids for the nodes"))
+                .hint("use a lower id")
+        })?;
+    }
+    Ok(())
 }
 
 /// Parses `NAME[:PARTITIONS[:REPLICAS]]`.

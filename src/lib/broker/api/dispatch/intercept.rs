@@ -1,6 +1,8 @@
 //! Applies the request faults of a local cluster to one request, and reports the request to traces.
 //! See `fault/README.md`.
 
+mod waiting;
+
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -11,9 +13,10 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
+use crate::broker::api::late_faults::LateFaults;
 use crate::broker::api::reply::{Close, Reply, Responder, Resume};
 use crate::broker::state::fetch_sessions::TopicRef;
-use crate::broker::state::interceptor::Trace;
+use crate::broker::state::interceptor::{Rules, Trace};
 use crate::fault::store::StoredFault;
 use crate::fault::{
     Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, Target, Walk, layout_of,
@@ -41,7 +44,12 @@ pub struct Interception {
     received_at: Instant,
     targets: Vec<Target>,
     fired: Vec<Arc<StoredFault>>,
+    /// The newest fault that has seen the request.
+    newest_seen_id: u64,
     errors: InjectedErrors,
+    errors_after_write: InjectedErrors,
+    /// Reaches the handler of a fetch, which may wait.
+    late_faults: Option<Arc<LateFaults>>,
     /// Whether the handler's response must get the errors and the throttle time.
     needs_amending: bool,
     traces: Vec<Arc<Trace>>,
@@ -56,89 +64,96 @@ impl Interception {
     #[inline]
     pub fn of(cx: &Arc<Context>, responder: Responder, body: &Reader) -> Option<Box<Interception>> {
         if cx.node.interceptor.is_active() {
-            Interception::examine(cx, responder, body)
+            Interception::examine(cx, responder, body, &cx.node.interceptor.rules())
         } else {
             None
         }
     }
 
-    #[cold]
     fn examine(
         cx: &Arc<Context>,
         responder: Responder,
         body: &Reader,
+        rules: &Rules,
     ) -> Option<Box<Interception>> {
         let api = responder.api;
-        let rules = cx.node.interceptor.rules();
-        if cx.inside || *cx.client_id == *LAUNCHER_CLIENT_ID {
-            return None;
-        }
-
-        let layout = layout_of(api)?;
-        let may_match =
-            |filter: &Filter| filter.matches_header(cx.node.id().get(), api, &cx.client_id);
-        let may_fire = |it: &&Arc<StoredFault>| {
-            may_match(&it.fault.filter) && it.fault.action.applies_to(api) && it.is_active()
-        };
-        if !rules.faults.iter().any(|it| may_fire(&it))
-            && !rules.traces.iter().any(|trace| may_match(&trace.filter))
-        {
+        let may_match = rules.faults.iter().any(|stored| may_fire(stored, cx, api))
+            || rules.traces.iter().any(|trace| matches_header(&trace.filter, cx, api));
+        if !may_match {
             return None;
         }
 
         let header_len = body.frame().len() - body.left();
-        let mut this = Box::new(Interception {
+        let mut this = Interception::new(cx, responder, body.frame(), header_len)?;
+        this.apply(rules);
+        Some(this).filter(|this| this.responder.is_traced || !this.fired.is_empty())
+    }
+
+    /// Returns `None` for an API that faults cannot match.
+    fn new(
+        cx: &Arc<Context>,
+        responder: Responder,
+        frame: &Bytes,
+        header_len: usize,
+    ) -> Option<Box<Interception>> {
+        Some(Box::new(Interception {
             cx: Arc::clone(cx),
             responder,
-            layout,
-            header: body.frame().slice(..header_len),
-            body: body.frame().slice(header_len..),
+            layout: layout_of(responder.api)?,
+            header: frame.slice(..header_len),
+            body: frame.slice(header_len..),
             received_at: Instant::now(),
             targets: vec![Target::default()],
             fired: Vec::new(),
+            newest_seen_id: 0,
             errors: InjectedErrors::default(),
+            errors_after_write: InjectedErrors::default(),
+            late_faults: None,
             needs_amending: false,
             traces: Vec::new(),
             result: None,
             has_records: false,
-        });
+        }))
+    }
+
+    /// Counts the request for the faults that have not seen it yet, and selects its traces.
+    #[cold]
+    fn apply(&mut self, rules: &Rules) {
+        let Responder { api, version, .. } = self.responder;
         // A request that cannot be decoded is traced, and rejected as usual.
-        if is_supported(api, responder.version)
-            && let Ok((targets, scope)) = this.walk(None).map(|walk| (walk.targets, walk.scope))
+        if is_supported(api, version)
+            && let Ok((targets, scope)) = self.walk(None).map(|walk| (walk.targets, walk.scope))
         {
             let has_error_field = !targets.is_empty();
-            this.targets = if has_error_field { targets } else { vec![scope] };
-            let mut remaining = this.targets.clone();
-            for stored in rules.faults.iter().filter(may_fire) {
-                if has_error_field || !matches!(stored.fault.action, Action::Error(_)) {
-                    this.try_fault(stored, &mut remaining);
+            self.targets = if has_error_field { targets } else { vec![scope] };
+            for stored in &rules.faults {
+                let is_possible =
+                    has_error_field || !matches!(stored.fault.action, Action::Error(_));
+                if is_possible && stored.id > self.newest_seen_id && may_fire(stored, &self.cx, api)
+                {
+                    self.try_fault(stored);
                 }
             }
         }
+        self.newest_seen_id = rules.newest_id();
 
         let matches = |trace: &&Arc<Trace>| {
-            may_match(&trace.filter)
-                && this.targets.iter().any(|target| trace.filter.matches(target))
+            matches_header(&trace.filter, &self.cx, api)
+                && self.targets.iter().any(|target| trace.filter.matches(target))
         };
-        this.traces = rules.traces.iter().filter(matches).cloned().collect();
-        this.responder.is_traced = !this.traces.is_empty();
-        Some(this).filter(|this| this.responder.is_traced || !this.fired.is_empty())
+        self.traces = rules.traces.iter().filter(matches).cloned().collect();
+        self.responder.is_traced = !self.traces.is_empty();
     }
 
-    /// Fires a fault if it matches and its count allows. `remaining` has the targets whose outcome
-    /// no older fault has decided.
-    fn try_fault(&mut self, stored: &Arc<StoredFault>, remaining: &mut Vec<Target>) {
-        let filter = &stored.fault.filter;
+    /// Fires a fault if it matches and its count allows.
+    fn try_fault(&mut self, stored: &Arc<StoredFault>) {
         let action = stored.fault.action;
-        let candidates = if matches!(action, Action::Delay(_) | Action::Throttle(_)) {
-            &self.targets
-        } else {
-            &*remaining
+        let is_hit = |target: &&Target| {
+            stored.fault.filter.matches(target)
+                && !(action.is_exclusive() && self.is_decided(target))
         };
-
-        if self.has_fired(Action::Disconnect)
-            || !candidates.iter().any(|target| filter.matches(target))
-        {
+        let targets: Vec<Target> = self.targets.iter().filter(is_hit).cloned().collect();
+        if targets.is_empty() || self.has_fired(Action::Disconnect) {
             return;
         }
 
@@ -150,18 +165,23 @@ impl Interception {
         self.fired.push(Arc::clone(stored));
         match action {
             Action::Error(code) => {
-                for target in remaining.extract_if(.., |target| filter.matches(target)) {
-                    self.errors.0.push((target, code));
-                }
-            }
-            Action::Disconnect | Action::DropResponse => {
-                remaining.retain(|target| !filter.matches(target))
+                let is_after_write =
+                    stored.fault.is_after_write && self.responder.api == Api::Produce;
+                let errors =
+                    if is_after_write { &mut self.errors_after_write } else { &mut self.errors };
+                errors.0.extend(targets.into_iter().map(|target| (target, code)));
             }
             Action::Throttle(time) => {
                 self.responder.throttle_ms = self.responder.throttle_ms.max(time.as_millis() as u32)
             }
-            Action::Delay(_) => (),
+            Action::Delay(_) | Action::Disconnect | Action::DropResponse => (),
         }
+    }
+
+    /// Returns whether an older fault has decided the outcome of a target.
+    fn is_decided(&self, target: &Target) -> bool {
+        let mut faults = self.fired.iter().map(|stored| &stored.fault);
+        faults.any(|fault| fault.action.is_exclusive() && fault.filter.matches(target))
     }
 
     /// Starts the request.
@@ -176,7 +196,7 @@ impl Interception {
         // A suspended request lets the earlier ones on its connection complete, and holds back the
         // later ones.
         Ok(Reply::Suspended(Box::pin(async move {
-            self.delay().await;
+            self.delay(&self.fired).await;
             Box::new(move |out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer| {
                 self.handle(out, coalescer)
             }) as Resume
@@ -186,7 +206,7 @@ impl Interception {
     /// Applies the faults to a request of a SASL exchange, which has no handler. Returns whether an
     /// error was appended to `out`.
     pub async fn fail_authentication(&mut self, out: &mut ResponseBuffer) -> Result<bool, Close> {
-        self.delay().await;
+        self.delay(&self.fired).await;
         if self.has_fired(Action::Disconnect) || self.has_fired(Action::DropResponse) {
             return Err(Close);
         }
@@ -201,8 +221,8 @@ impl Interception {
         self.result = Some(result);
     }
 
-    async fn delay(&self) {
-        for stored in &self.fired {
+    async fn delay(&self, faults: &[Arc<StoredFault>]) {
+        for stored in faults {
             if let Action::Delay(time) = stored.fault.action {
                 self.cx.node.interceptor.delay(stored, time).await;
             }
@@ -242,8 +262,12 @@ impl Interception {
         };
 
         coalescer.injected = self.errors.clone();
+        coalescer.injected_after_write = self.errors_after_write.clone();
+        coalescer.late_faults.clone_from(&self.late_faults);
         let reply = serve(&self.cx, self.responder, body, &mut own, coalescer);
         coalescer.injected = InjectedErrors::default();
+        coalescer.injected_after_write = InjectedErrors::default();
+        coalescer.late_faults = None;
         self.follow(reply?, own, out)
     }
 
@@ -271,9 +295,7 @@ impl Interception {
             Reply::Pipelined(work) => {
                 Reply::Pipelined(Box::pin(async move { self.finish(work.await?) }))
             }
-            Reply::Pending(work) => {
-                Reply::Pending(Box::pin(async move { self.finish(work.await?) }))
-            }
+            Reply::Pending(work) => Reply::Pending(Box::pin(self.finish_pending(work))),
             Reply::Suspended(work) => Reply::Suspended(Box::pin(async move {
                 let resume = work.await;
                 Box::new(move |out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer| {
@@ -399,4 +421,16 @@ impl NodeView for Context {
             .sessions()
             .partitions(&SessionKey { group: group.into(), member: member.into() })
     }
+}
+
+/// Checks the fields of a filter that need no decoding of the request's body.
+fn matches_header(filter: &Filter, cx: &Context, api: Api) -> bool {
+    let is_exempt = cx.inside || *cx.client_id == *LAUNCHER_CLIENT_ID;
+    !is_exempt && filter.matches_header(cx.node.id().get(), api, &cx.client_id)
+}
+
+fn may_fire(stored: &StoredFault, cx: &Context, api: Api) -> bool {
+    matches_header(&stored.fault.filter, cx, api)
+        && stored.fault.action.applies_to(api)
+        && stored.is_active()
 }

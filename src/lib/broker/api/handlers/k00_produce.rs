@@ -85,6 +85,8 @@ struct Progress {
     offloaded: VecDeque<OffloadedBatch>,
     unverified: Vec<UnverifiedBatch>,
     uncommitted: Vec<UncommittedBatch>,
+    /// The errors that request faults return for batches that are stored.
+    injected_after_write: Vec<(ResultPosition, ErrorCode)>,
 }
 
 /// The parameters that apply to all batches of a request.
@@ -160,8 +162,14 @@ pub fn begin(
                     progress.route(position, outcome, params.acks)
                 }
             };
-            if is_retriable(result.error_code) || injected.is_some_and(is_retriable_injected) {
+            // Clients differ in the errors that they retry, and librdkafka takes the success of a
+            // later batch as proof that this one was stored.
+            if is_retriable(result.error_code) || injected.is_some() {
                 coalescer.gaps.record_rejected(partition_ref, records);
+            }
+            if let Some(code) = coalescer.injected_after_write.of_partition(&name, topic_id, index)
+            {
+                progress.injected_after_write.push((position, code));
             }
             results.push(ResponsePartitionResponse { index, ..result });
         }
@@ -205,6 +213,10 @@ fn next_step(
             params,
             progress,
         ))));
+    }
+
+    if params.acks == Acks::None {
+        progress.fail_stored_batches();
     }
 
     match params.acks {
@@ -270,6 +282,18 @@ impl Progress {
         }
     }
 
+    /// Replaces successes with the errors of request faults. A real error stays, because the
+    /// injected one may tell the producer that the batch is stored.
+    fn fail_stored_batches(&mut self) {
+        for (position, code) in std::mem::take(&mut self.injected_after_write) {
+            let topic = self.response.responses.get(position.topic);
+            let result = topic.and_then(|topic| topic.partition_responses.get(position.partition));
+            if result.is_some_and(|result| result.error_code == ErrorCode::None.code()) {
+                self.set_result(position, rejected(code));
+            }
+        }
+    }
+
     fn results(&self) -> impl Iterator<Item = &ResponsePartitionResponse> {
         self.response.responses.iter().flat_map(|topic| &topic.partition_responses)
     }
@@ -280,6 +304,7 @@ impl Progress {
 
     /// Returns the response, with the endpoints of the leaders that it names (KIP-951).
     fn into_response(mut self, cx: &Context) -> ProduceResponse {
+        self.fail_stored_batches();
         if self.has_failed() {
             let leaders = self
                 .results()
@@ -426,6 +451,7 @@ async fn verify_transaction(
         .collect();
     let transactional_id = progress.transactional_id.as_deref().unwrap_or_default();
     let by = ProducerStamp { id, epoch, base_sequence: 0 };
+    super::restored::ensure_transactions_topic(&cx.node).await;
     let proofs =
         cx.node.txn_service.verify_transaction(mode, transactional_id, by, &partitions).await;
     Box::new(move |out, coalescer| {
@@ -515,23 +541,6 @@ fn is_retriable(code: i16) -> bool {
             | UnknownTopicId
             | KafkaStorageError
             | ConcurrentTransactions
-    )
-}
-
-/// The further errors after which clients retry. The broker itself never returns them for a batch
-/// that it has not appended.
-fn is_retriable_injected(code: ErrorCode) -> bool {
-    use ErrorCode::{
-        CorruptMessage, LeaderNotAvailable, NetworkException, NotEnoughReplicasAfterAppend,
-        RequestTimedOut,
-    };
-    matches!(
-        code,
-        RequestTimedOut
-            | NotEnoughReplicasAfterAppend
-            | LeaderNotAvailable
-            | NetworkException
-            | CorruptMessage
     )
 }
 

@@ -264,7 +264,7 @@ pub fn begin(
     let late_faults = connection.late_faults.take();
     Ok(Reply::Pending(Box::pin(async move {
         let response = fetch.wait(deadline, unknown, late_faults.as_deref()).await;
-        let responder = late_faults.and_then(|late| late.responder()).unwrap_or(responder);
+        let responder = responder.with_late_faults(late_faults.as_deref());
         Ok(responder.encode(&cx, response))
     })))
 }

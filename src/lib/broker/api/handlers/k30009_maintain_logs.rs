@@ -103,8 +103,9 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
     }
 
     if request.action == COMPACT {
-        for replica in &replicas {
-            remove_blocked_tombstones(node, replica).await?;
+        for (replica, requested) in replicas.iter().zip(&request.partitions) {
+            let common_end = Offset::new(requested.end_offset).unwrap_or_default();
+            remove_blocked_tombstones(node, replica, common_end).await?;
         }
     }
     Ok(replicas)
@@ -130,8 +131,15 @@ async fn compact(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {
 
 /// An expired tombstone or marker stays until all replicas have compacted up to it. Waits for them,
 /// and then compacts again.
-async fn remove_blocked_tombstones(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {
-    let blocked_to = replica.compaction_report().blocked_to;
+///
+/// Under a running producer each replica rolls at another offset, so the others are certain to
+/// compact only up to `common_end`. Later tombstones were written after the command began.
+async fn remove_blocked_tombstones(
+    node: &Node,
+    replica: &Arc<Partition>,
+    common_end: Offset,
+) -> Result<(), String> {
+    let blocked_to = replica.compaction_report().blocked_to.min(common_end);
     if blocked_to <= replica.with_log(Log::start).unwrap_or_default() {
         return Ok(());
     }

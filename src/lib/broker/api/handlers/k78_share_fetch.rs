@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
+use crate::broker::api::late_faults::LateFaults;
 use crate::broker::api::reply::{Close, Reply, Responder, WithRecords};
 use crate::broker::drivers::share::{QueuedFetch, ShareLeader};
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
@@ -46,6 +47,7 @@ pub fn begin(
     connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     let injected = std::mem::take(&mut connection.injected);
+    let late_faults = connection.late_faults.take();
     let cx = cx.clone();
     let sessions = connection.share_sessions.get_or_insert_with(|| cx.node.share_service.connect());
     let connection = sessions.id;
@@ -58,7 +60,8 @@ pub fn begin(
         .into()
     };
     Ok(Reply::Pending(Box::pin(async move {
-        let response = handle(&cx, connection, request, injected).await;
+        let response = handle(&cx, connection, request, injected, late_faults.as_deref()).await;
+        let responder = responder.with_late_faults(late_faults.as_deref());
         Ok(responder.encode(&cx, response.unwrap_or_else(failed)))
     })))
 }
@@ -68,6 +71,7 @@ async fn handle(
     connection: u64,
     request: ShareFetchRequest,
     injected: InjectedErrors,
+    late_faults: Option<&LateFaults>,
 ) -> Result<WithRecords<ShareFetchResponse>, Failure> {
     let mut session = SessionRequest::begin(
         cx,
@@ -99,7 +103,8 @@ async fn handle(
 
     // A client must not receive records long after its authentication has expired.
     let session_ms = settings.connections_reauth_ms_max.unwrap_or(u64::MAX);
-    fetch.run(u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms)).await;
+    let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms);
+    fetch.run(wait_ms, late_faults).await;
     Ok(fetch.into_response())
 }
 
@@ -172,7 +177,7 @@ struct Attempt {
 }
 
 impl Fetch<'_> {
-    async fn run(&mut self, wait_ms: u64) {
+    async fn run(&mut self, wait_ms: u64, late_faults: Option<&LateFaults>) {
         let cx = self.session.cx;
         let waiter = Arc::<Waiter>::default();
         let mut partitions = self.enqueue(&waiter);
@@ -186,13 +191,21 @@ impl Fetch<'_> {
 
             let is_due = now >= began.plus_ms(wait_ms);
             let may_acquire = is_due || self.has_min_bytes(&partitions, now);
+            let injected = match late_faults {
+                Some(late_faults) => late_faults.take_errors(&waiter),
+                None => InjectedErrors::default(),
+            };
             let mut attempt = Attempt::default();
             // Waiting fetches are served in order of arrival, so that a slow stream of records is
             // spread over the members.
             let mut position = 0;
             while let Some((id, queued)) = partitions.get(position) {
                 let is_turn = may_acquire && (is_due || queued.is_first());
-                match self.attempt(*id, &queued.leader, is_turn, &mut attempt) {
+                let outcome = match injected.of_partition("", id.0, id.1) {
+                    Some(code) => Err(code.into()),
+                    None => self.attempt(*id, &queued.leader, is_turn, &mut attempt),
+                };
+                match outcome {
                     Ok(()) => position += 1,
                     Err(failure) => {
                         self.fail(*id, failure);

@@ -42,6 +42,8 @@ struct Details {
     env: BTreeMap<&'static str, String>,
     /// The variables for klog's own commands.
     cli_env: BTreeMap<&'static str, String>,
+    /// The warnings of the start, which are also on stderr.
+    warnings: Vec<String>,
 }
 
 /// Prints the cluster's details and waits until it is released or a signal arrives.
@@ -54,7 +56,7 @@ pub async fn hold(
 ) -> anyhow::Result<CommandOutcome> {
     let mut watch = Watch::new(home, state);
     let mut released = watch_owner()?;
-    let details = details(home, state)?;
+    let details = details(home, state, out.take_warnings())?;
     out.print_json(&json!(details))?;
     let mut died = Vec::new();
     loop {
@@ -104,7 +106,7 @@ fn watch_owner() -> io::Result<mpsc::Receiver<()>> {
     Ok(released)
 }
 
-fn details(home: &Home, state: &ClusterState) -> io::Result<Details> {
+fn details(home: &Home, state: &ClusterState, warnings: Vec<String>) -> io::Result<Details> {
     let options = state.options();
     let security = state.security();
     let mut java = BTreeMap::from([
@@ -153,5 +155,6 @@ fn details(home: &Home, state: &ClusterState) -> io::Result<Details> {
         librdkafka_properties: librdkafka,
         env,
         cli_env,
+        warnings,
     })
 }

@@ -98,6 +98,14 @@ class FixtureTest {
     }
 
     @Test
+    @KlogTest(firstNodeId = 0)
+    void portAndFirstNodeId(Klog klog) {
+        klog.run("cluster", "logs", "0");
+        String port = klog.brokers().split(":")[1];
+        assertFails(port, Klog.builder().port(Integer.parseInt(port))::start);
+    }
+
+    @Test
     void startFailureHasKlogsMessage() {
         assertFails("replication factor 3 of topic 'orders' exceeds", Klog.builder().topics("orders:1:3")::start);
     }
