@@ -138,14 +138,21 @@ impl PositionCheck {
             let Some(member) = owners.get(&tp) else { continue };
             let fetches = fetches.remove(&tp).unwrap_or_default();
             let client_id = &member.client_id;
-            match attribute(&fetches, member, &report, seen_at) {
-                Attribution::None => missing.push(format!("{tp}: client '{client_id}' has not fetched it since its assignment")),
-                Attribution::Ambiguous => missing.push(format!("{tp}: another consumer with the client id '{client_id}' fetches it; {DISTINCT_IDS}")),
-                Attribution::Member(fetch) if fetch.has_failed || fetch.fetch_offset < start.get() => {
-                    missing.push(format!("{tp}: client '{client_id}' cannot read at offset {}", fetch.fetch_offset));
+            let reason = match attribute(&fetches, member, &report, seen_at) {
+                Attribution::None => {
+                    format!("client '{client_id}' has not fetched it since its assignment")
                 }
-                Attribution::Member(_) => (),
-            }
+                Attribution::Ambiguous => {
+                    format!("another consumer has the client id '{client_id}'; {DISTINCT_IDS}")
+                }
+                Attribution::Member(fetch)
+                    if fetch.has_failed || fetch.fetch_offset < start.get() =>
+                {
+                    format!("client '{client_id}' cannot read at offset {}", fetch.fetch_offset)
+                }
+                Attribution::Member(_) => continue,
+            };
+            missing.push(format!("{tp}: {reason}"));
         }
 
         if missing.is_empty() {
@@ -170,7 +177,7 @@ enum Attribution<'a> {
     Member(&'a ConsumerFetch),
 }
 
-/// Matches the fetches of one partition with its owner. `seen_at` is some time after the assignment.
+/// Matches the fetches of one partition with its owner. `seen_at` is after the assignment.
 fn attribute<'a>(
     fetches: &[&'a ConsumerFetch],
     member: &GroupMember,
@@ -233,7 +240,7 @@ async fn shared_with_other_groups(
                 other.members.iter().filter(|it| is_client(owner, &it.client_id, &it.host));
             if other.is_of_consumers() && namesakes.any(|member| may_fetch(&other, member, tp)) {
                 missing.push(format!(
-                    "{tp}: a member of group '{name}' has the client id '{}' too; {DISTINCT_IDS}",
+                    "{tp}: a member of group '{name}' has the client id '{}'; {DISTINCT_IDS}",
                     owner.client_id
                 ));
             }

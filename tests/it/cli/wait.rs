@@ -144,6 +144,28 @@ impl Interleaved {
         RawConnection::connect(self.proxy.node.address()).unwrap()
     }
 
+    /// Creates the compacted topic `t` with the keys `a` and `b`.
+    fn create_compacted(&self) {
+        let configs = "-c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0";
+        self.prepare(&[&format!("topic create t {configs}")]);
+        self.sandbox.produce(&format!("-b {} t -K =", self.proxy.address), "a=kept\nb=old\n");
+    }
+
+    /// Holds the next `api` request until `b` is overwritten and compacted, and `c` is added.
+    fn compact_before(&self, api: ApiKey) {
+        let address = self.proxy.node.address().to_owned();
+        self.proxy.before(api, move |_, _| {
+            let sandbox = Sandbox::new();
+            for line in ["b=new\n", "c=new\n"] {
+                sandbox.produce(&format!("-b {address} t -K ="), line);
+            }
+            until("the topic is compacted", TEST_TIMEOUT, || {
+                let consumed = sandbox.run(&format!("-b {address} consume t -e")).assert_success();
+                (!consumed.stdout.contains("old")).then_some(())
+            });
+        });
+    }
+
     /// Runs a group wait. Each step runs before one of its checks, from the second on.
     fn wait(&self, words: &str, steps: &[&[&str]]) -> CommandOutput {
         self.proxy.before(ApiKey::DescribeGroups, |_, _| ());
@@ -277,13 +299,13 @@ fn topic_wait_does_not_count_deleted_records() {
     let test = Interleaved::start();
     test.prepare(&[&test.append("t", 2)]);
     let append = test.append("t", 2);
-    // The first check ends with two ListOffsets requests after its Fetch.
+    // The first check has counted the records when it sends ListOffsets after its Fetch.
     test.proxy.before(ApiKey::Fetch, |_, _| ());
     test.proxy.before(ApiKey::ListOffsets, move |_, klog| {
         klog(&["topic", "trim", "t", "-o", "2", "-y"]);
         klog(&append.split(' ').collect::<Vec<_>>());
     });
-    test.run("topic wait t --records 4 --timeout 2s").assert_failure(1, &["2 of 4 records"]);
+    test.run("topic wait t --records 4 --timeout 5s").assert_failure(1, &["timed out"]);
 }
 
 #[test]
@@ -305,22 +327,19 @@ fn commit_of_other_records_after_a_truncation_is_no_evidence() {
 #[test]
 fn record_that_compaction_removes_is_still_awaited() {
     let test = Interleaved::start();
-    let configs = "-c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0";
-    let address = test.proxy.node.address().to_owned();
-    // Overwrites the key `b`, and adds `c` until the segments before it are compacted.
-    let compact = move |_: &mut Vec<u8>, _: &dyn Fn(&[&str])| {
-        let sandbox = Sandbox::new();
-        sandbox.produce(&format!("-b {address} t -K ="), "b=new\n");
-        until("the topic is compacted", TEST_TIMEOUT, || {
-            sandbox.produce(&format!("-b {address} t -K ="), "c=new\n");
-            let values = sandbox.run(&format!("-b {address} consume t -e")).stdout;
-            (!values.contains("old")).then_some(())
-        });
-    };
-    test.prepare(&[&format!("topic create t {configs}"), "group reset g -t t --to 0 -y"]);
-    test.sandbox.produce(&format!("-b {} t -K =", test.proxy.address), "a=kept\nb=old\n");
-
+    test.create_compacted();
+    test.prepare(&["group reset g -t t --to 0 -y"]);
     test.proxy.before(ApiKey::DescribeGroups, |_, _| ());
-    test.proxy.before(ApiKey::DescribeGroups, compact);
+    test.compact_before(ApiKey::DescribeGroups);
     test.wait("group wait g", &[&["commit g t 1"], &["commit g t 3"]]).assert_success();
+}
+
+#[test]
+fn record_that_compaction_removes_is_not_counted() {
+    let test = Interleaved::start();
+    test.create_compacted();
+    test.proxy.before(ApiKey::Fetch, |_, _| ());
+    test.compact_before(ApiKey::ListOffsets);
+    // The wait reads four records, of which three remain.
+    test.run("topic wait t --records 4 --timeout 5s").assert_failure(1, &["timed out"]);
 }

@@ -62,8 +62,8 @@ impl GroupWait {
         }
     }
 
-    /// Waits until the group exists and meets the conditions, until records are gone that it has not
-    /// committed, or until the timeout.
+    /// Waits until the group exists and meets the conditions, until records are gone that it has
+    /// not committed, or until the timeout.
     pub async fn run(
         &mut self,
         client: &Client,
@@ -286,7 +286,7 @@ impl GroupWait {
     }
 
     /// Describes the partitions whose awaited record was truncated, as by an unclean election or
-    /// 'klog cluster reset'. The end of its leader epoch shows that even if the log has grown again.
+    /// 'klog cluster reset'. The end of its leader epoch shows that even if the log has regrown.
     async fn find_truncated(
         &self,
         client: &Client,
