@@ -264,6 +264,16 @@ pub struct MemberRef {
 }
 
 impl MemberRef {
+    /// Returns the identity with which an operator commits offsets although the group has members.
+    /// No client can claim it, because an empty member id in a request means none.
+    pub(crate) fn operator(group: GroupId) -> MemberRef {
+        MemberRef { group, member: Some(MemberId::new("")), instance: None, generation: None }
+    }
+
+    pub(super) fn is_operator(&self) -> bool {
+        self.member == Some(MemberId::new("")) && self.generation.is_none()
+    }
+
     /// Whether the request has no member id, instance id or generation.
     pub(super) fn is_anonymous(&self) -> bool {
         self.member.is_none() && self.instance.is_none() && self.generation.is_none()

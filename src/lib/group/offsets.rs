@@ -148,7 +148,9 @@ impl Group {
         ticket: Ticket,
         commit: CommitOffsets,
     ) {
+        let is_operator = commit.whom.is_operator();
         let allowed = match &self.consumers {
+            _ if is_operator && self.phase != Phase::Dead => Ok(()),
             Some(consumers) if self.phase != Phase::Dead => consumers.check_commit(&commit),
             Some(_) | None => self.check_classic_commit(&commit),
         };
@@ -158,6 +160,7 @@ impl Group {
         }
         if let (Some(member), Phase::Stable | Phase::Preparing { .. }) =
             (&commit.whom.member, self.phase)
+            && !is_operator
         {
             self.expect_heartbeat(cx, member);
         }

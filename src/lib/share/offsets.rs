@@ -84,7 +84,21 @@ impl ShareGroups {
         id: &str,
         offsets: &BTreeMap<PartitionId, i64>,
     ) -> Result<(), ShareError> {
-        let group = match self.find_empty(env, id) {
+        match self.find_empty(env, id) {
+            Ok(_) | Err(ShareError::GroupNotFound) => self.overwrite_offsets(env, id, offsets),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Like [`ShareGroups::alter_offsets`], but the group may have members. The caller must make
+    /// the partition leaders revalidate their state.
+    pub fn overwrite_offsets(
+        &mut self,
+        env: &mut dyn Environment,
+        id: &str,
+        offsets: &BTreeMap<PartitionId, i64>,
+    ) -> Result<(), ShareError> {
+        let group = match self.find(env, id) {
             Err(ShareError::GroupNotFound) => None,
             found => Some(found?),
         };

@@ -19,9 +19,13 @@ pub struct ConsumeProcess {
 
 impl ConsumeProcess {
     pub fn start(node: &Node, arguments: &[&str]) -> ConsumeProcess {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_klog"))
-            .args(["-b", node.address(), "consume"])
-            .args(arguments)
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        ConsumeProcess::spawn(command.args(["-b", node.address(), "consume"]).args(arguments))
+    }
+
+    /// Starts a `klog consume` command that the caller has built.
+    pub fn spawn(command: &mut Command) -> ConsumeProcess {
+        let mut child = command
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

@@ -129,15 +129,18 @@ impl Provisioner<'_> {
 
             incomplete.insert(topic.as_str());
             save(&incomplete)?;
-            for seed in self.environment.seeds.iter().filter(|seed| seed.topic == *topic) {
-                self.klog(
-                    &format!("cannot seed topic '{topic}' from {}", seed.file),
-                    seed.arguments(),
-                )
-                .await?;
-            }
+            self.seed_topic(topic).await?;
             incomplete.remove(topic.as_str());
             save(&incomplete)?;
+        }
+        Ok(())
+    }
+
+    /// Writes the seed records of one topic.
+    pub async fn seed_topic(&self, topic: &TopicName) -> Result<(), ClusterError> {
+        for seed in self.environment.seeds.iter().filter(|seed| seed.topic == *topic) {
+            let context = format!("cannot seed topic '{topic}' from {}", seed.file);
+            self.klog(&context, seed.arguments()).await?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::client::Password;
 use crate::cluster::definition::environment::User;
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials::PASSWORD;
-use crate::cluster::store::home::{DEFINITION, SEEDING, io_error_at};
+use crate::cluster::store::home::{DEFINITION, SCHEMA_IDS, SEEDING, io_error_at};
 use crate::cluster::store::staging::node_dir;
 use crate::cluster::store::{data_dir, recovery};
 use crate::cluster::{
@@ -196,6 +196,10 @@ impl Cluster {
         if let Some(password) = self.home.read_text(PASSWORD)? {
             home.write_private(PASSWORD, &password)?;
         }
+        let link = home.folder().join(SCHEMA_IDS);
+        std::os::unix::fs::symlink(self.home.folder().join(SCHEMA_IDS), &link)
+            .map_err(io_error_at(&link))?;
+
         // The lock of this cluster also covers its staging directory, so `turn` never waits.
         let lock = home.turn().await?;
         let mut loader = Cluster { lock, state: loader_state(&self.state, &home), home };

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::start::{self, PreviousState, READY_TIMEOUT, StartGuard};
 use crate::cluster::security::credentials;
-use crate::cluster::store::home::io_error_at;
+use crate::cluster::store::home::{SCHEMA_IDS, io_error_at};
 use crate::cluster::system::ports::{self, HOST};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::spawn;
@@ -475,6 +475,11 @@ impl Cluster {
         }
         SocketAddr::new(ip, 0)
     }
+}
+
+/// Returns the registry's file of schema ids, if this process is a service of a local cluster.
+pub fn schema_id_file() -> Option<PathBuf> {
+    std::env::var_os(spawn::SERVICE_OF).map(|home| Path::new(&home).join(SCHEMA_IDS))
 }
 
 fn port_and_path(url: &str) -> Option<(u16, String)> {

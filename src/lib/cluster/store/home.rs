@@ -11,6 +11,7 @@
 //! | `secret` | The secret with which nodes authenticate each other (mode 0600) |
 //! | `lock` | The lock file that serializes commands |
 //! | `definition.json` | The cluster file and topics that a reset applies again |
+//! | `schema-ids` | The schema that each id was given to, which a reset does not forget |
 //! | `snapshots` | One directory for each snapshot |
 //! | `fault-N`, `fault-id` | A request fault with its count, and the last id of one |
 //! | `node-N.log` | The output of node N |
@@ -48,6 +49,7 @@ const OPTIONS: &str = "options.json";
 pub const GRANTS: &str = "grants";
 pub const SEEDING: &str = "seeding";
 pub const DEFINITION: &str = "definition.json";
+pub const SCHEMA_IDS: &str = "schema-ids";
 const NAME_LEN_MAX: usize = 64;
 /// How long to wait for the lock. Slightly longer than the usual upper bound of a start.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(45);
@@ -566,7 +568,7 @@ pub fn random_secret() -> io::Result<String> {
 fn is_cluster_file(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
-    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION].contains(&name)
+    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION, SCHEMA_IDS].contains(&name)
         || Service::owns_file(name)
         || crate::fault::store::owns_file(name)
         || node_id.is_some_and(|id| id.parse::<i32>().is_ok())

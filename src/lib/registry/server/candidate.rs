@@ -10,6 +10,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::error::{ApiError, ApiResult, Code};
+use super::id_file::IdFile;
 use super::read::{parse, parse_stored};
 use super::record::{Definition, Setting, StoredVersion};
 use super::request::{HIDDEN_SUBJECT, Request};
@@ -286,12 +287,10 @@ impl<'a> Candidate<'a> {
 
         let identical =
             state.all().filter(|stored| self.is_identical(stored)).min_by_key(|stored| stored.id);
-        let id = identical
-            .map(|stored| stored.id)
-            .or_else(|| state.last_id(self.context()).checked_add(1));
-        let id = id.ok_or_else(|| {
-            Code::NotPermitted.with("no schema ids are left: 2147483647 has been used")
-        })?;
+        let id = match identical {
+            Some(stored) => stored.id,
+            None => self.new_id()?,
+        };
         Ok(self.into_version(version, id, identical))
     }
 
@@ -327,7 +326,26 @@ impl<'a> Candidate<'a> {
         if self.source.contains(['{', '"', ';']) {
             self.definition.text.schema = std::mem::take(&mut self.source);
         }
+        if let Some(path) = &state.id_file {
+            let mut file = IdFile::open(path, state).map_err(id_file_error)?;
+            file.add(state, self.context(), id, &self.definition).map_err(id_file_error)?;
+        }
         Ok(self.into_version(version, id, holder))
+    }
+
+    /// Chooses the id of a schema that is not stored yet. Repeating it gives the same id.
+    fn new_id(&self) -> ApiResult<i32> {
+        let state = self.state;
+        let none_left =
+            || Code::NotPermitted.with("no schema ids are left: 2147483647 has been used");
+        let Some(path) = &state.id_file else {
+            return state.last_id(self.context()).checked_add(1).ok_or_else(none_left);
+        };
+
+        let mut file = IdFile::open(path, state).map_err(id_file_error)?;
+        let id = file.next_id(state, self.context(), &self.definition).ok_or_else(none_left)?;
+        file.add(state, self.context(), id, &self.definition).map_err(id_file_error)?;
+        Ok(id)
     }
 
     fn may_read_references(&self, stored: &StoredVersion) -> bool {
@@ -432,6 +450,10 @@ impl<'a> Candidate<'a> {
 
 pub fn invalid(reason: impl Display) -> ApiError {
     Code::InvalidSchema.with(format!("Invalid schema: {reason}"))
+}
+
+fn id_file_error(error: std::io::Error) -> ApiError {
+    Code::Store.with(format!("cannot record the schema id in the cluster's directory: {error}"))
 }
 
 fn fingerprint(schema: &Schema) -> String {

@@ -5,6 +5,7 @@ mod candidate;
 mod delete;
 mod error;
 mod guid;
+mod id_file;
 mod metadata;
 mod permissions;
 mod read;
@@ -17,6 +18,7 @@ mod state;
 mod store;
 mod writer;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -25,6 +27,7 @@ use futures_util::future::BoxFuture;
 use tokio::task::JoinSet;
 
 use self::auth::Authenticator;
+use self::id_file::IdFile;
 use self::routes::AccessPolicy;
 use self::store::Store;
 use crate::client::{
@@ -64,6 +67,8 @@ pub struct RegistryServerConfig {
     pub read_only: bool,
     /// Serves HTTPS instead of HTTP.
     pub tls: Option<ServerTls>,
+    /// A file that keeps ids from being given to other schemas after the topic is replaced.
+    pub id_file: Option<PathBuf>,
 }
 
 /// Why a registry did not start.
@@ -104,6 +109,7 @@ impl RegistryServerConfig {
             authorizes: false,
             read_only: false,
             tls: None,
+            id_file: None,
         }
     }
 }
@@ -121,6 +127,12 @@ impl RegistryServer {
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             log_warnings(&config, &store).await;
+            if let Some(path) = &config.id_file {
+                let mut state = store.state.write().await;
+                // This adds the existing ids. After a failure, the next registration reports it.
+                let _ = IdFile::open(path, &state);
+                state.id_file = Some(path.clone());
+            }
 
             let RegistryServerConfig {
                 requires_auth,

@@ -2,6 +2,7 @@
 //! its schema.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use serde_json::Value;
 
@@ -24,6 +25,8 @@ pub struct State {
     /// Keys that other software has spelled differently. Compaction would keep their records under
     /// a newer one of ours.
     other_spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
+    /// The path of the [`IdFile`](super::id_file::IdFile), on a local cluster.
+    pub id_file: Option<PathBuf>,
 }
 
 impl State {

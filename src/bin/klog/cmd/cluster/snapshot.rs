@@ -1,13 +1,15 @@
 //! `klog cluster snapshot`: saves and restores the data of a local cluster.
 
+use std::time::Duration;
+
 use klog::cluster::{Cluster, Home, Snapshot, check_snapshot_name};
 use klog::toolkit::format::time::format_time;
 use serde::Serialize;
 use serde_json::json;
 
-use super::reset::{confirm, restart_on};
+use super::reset::{Restart, confirm, restart_on};
 use super::{ClusterArgs, current_exe, interruptible_by, runtime};
-use crate::args::ConfirmArgs;
+use crate::args::{self, ConfirmArgs};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
@@ -23,6 +25,15 @@ struct SnapshotArgs {
     cluster: ClusterArgs,
     #[command(flatten)]
     confirm: ConfirmArgs,
+}
+
+#[derive(clap::Args)]
+struct RestoreArgs {
+    #[command(flatten)]
+    common: SnapshotArgs,
+    /// How long to wait for consumers [default: 6s]
+    #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+    timeout: Option<Duration>,
 }
 
 #[derive(Serialize)]
@@ -85,8 +96,9 @@ pub fn command() -> Subcommand {
                     "All nodes and services restart on their addresses, and all faults are \
                      cleared. Transactions that were open in the snapshot are aborted, and its \
                      groups have no members. An interrupted restore leaves the old data or the \
-                     new data.\n\nClients may stay open: consumers rejoin their groups, \
-                     idempotent producers continue, and transactional producers get an error.",
+                     new data.\n\nIt waits for the members of groups to rejoin, and warns if they \
+                     do not. Open clients may still skip or repeat records, which 'klog cluster \
+                     reset --keep-topics' avoids.",
                 )
                 .examples(&[(
                     "klog cluster snapshot restore seeded -y",
@@ -130,7 +142,8 @@ fn save(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
+fn restore(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
+    let RestoreArgs { common: args, timeout } = args;
     let out = ctx.out;
     let home = args.cluster.home(ctx)?;
     let name = &args.snapshot;
@@ -152,7 +165,8 @@ fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
         )
         .await?;
         let staged = cluster.stage_snapshot(&find(&home, name)?)?;
-        restart_on(cluster, staged, &program, Some(name), out).await
+        let restart = Restart { program: &program, snapshot: Some(name), timeout };
+        restart_on(cluster, staged, restart, &mut signals, out).await
     })?;
     out.info(format!("cluster '{}' was restored from snapshot '{name}'", home.name()));
     Ok(())

@@ -102,6 +102,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     config.authorizes = args.authorize;
     config.read_only = args.read_only;
+    config.id_file = klog::cluster::schema_id_file();
     config.tls = https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
     check_authorize(&config, "")?;
     config.client.security.check_files()?;

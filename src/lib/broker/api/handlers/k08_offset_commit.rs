@@ -3,13 +3,14 @@
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::group::CommitOffsets;
+use crate::group::{CommitOffsets, MemberRef};
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
 use super::groups::{commit_codes, commit_event, member_identity, to_commit};
+use super::restored::remove_impossible_offsets;
 
 /// First version that names topics by id.
 const IDS_FROM: i16 = 10;
@@ -71,13 +72,19 @@ pub async fn handle(
     }
 
     if !offsets.is_empty() {
-        let commit = CommitOffsets {
-            whom: member_identity(
+        let rejected = remove_impossible_offsets(cx, &mut offsets, &mut positions).await;
+        let whom = if cx.is_operator() {
+            MemberRef::operator(request.group_id.as_str().into())
+        } else {
+            member_identity(
                 &request.group_id,
                 &request.member_id,
                 request.group_instance_id.as_deref(),
                 request.generation_id_or_member_epoch,
-            ),
+            )
+        };
+        let commit = CommitOffsets {
+            whom,
             knows_missing_groups: version >= MISSING_GROUPS_FROM,
             retention_ms: u64::try_from(request.retention_time_ms).ok(),
             producer_id: None,
@@ -90,8 +97,7 @@ pub async fn handle(
                 commit_event(&cx.node, ticket, commit, &mut positions)
             })
             .await;
-        let codes = commit_codes(reply).unwrap_or_else(|code| vec![code; positions.len()]);
-        for ((at, nth), code) in positions.into_iter().zip(codes) {
+        for ((at, nth), code) in rejected.merge(positions, commit_codes(reply)) {
             topics[at].partitions[nth].error_code = code.code();
         }
     }

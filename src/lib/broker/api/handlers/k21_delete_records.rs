@@ -132,8 +132,13 @@ fn delete(
     // be the latest values of their keys.
     let is_compact_only =
         partition.with_log(|log| log.config().topic.compact && !log.config().topic.delete);
-    if is_compact_only.ok_or_else(not_here)? {
+    if is_compact_only.ok_or_else(not_here)? && !cx.is_operator() {
         return Err(ErrorCode::PolicyViolation);
+    }
+
+    // An operator has moved the offsets of share groups first, even of those with members.
+    if cx.is_operator() {
+        cx.node.share_service.revalidate(partition);
     }
 
     let before = match requested.offset {

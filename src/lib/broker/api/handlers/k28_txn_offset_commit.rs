@@ -14,6 +14,7 @@ use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
 
 use super::groups::{commit_codes, commit_event, member_identity, to_commit};
+use super::restored::{ensure_transactions_topic, remove_impossible_offsets};
 
 /// First version whose clients understand TRANSACTION_ABORTABLE (KIP-890).
 const ABORTABLE_VERSION: i16 = 4;
@@ -61,10 +62,9 @@ pub async fn handle(
     }
 
     if !offsets.is_empty() {
-        let codes = stage(cx, version, &request, offsets, &mut positions)
-            .await
-            .unwrap_or_else(|code| vec![code; positions.len()]);
-        for ((at, nth), code) in positions.into_iter().zip(codes) {
+        let rejected = remove_impossible_offsets(cx, &mut offsets, &mut positions).await;
+        let codes = stage(cx, version, &request, offsets, &mut positions).await;
+        for ((at, nth), code) in rejected.merge(positions, codes) {
             topics[at].partitions[nth].error_code = code.code();
         }
     }
@@ -88,6 +88,7 @@ async fn stage(
         .group_service
         .partition_of_group(&request.group_id)
         .map_err(to_wire::unavailable)?;
+    ensure_transactions_topic(&cx.node).await;
     let proofs = cx
         .node
         .txn_service

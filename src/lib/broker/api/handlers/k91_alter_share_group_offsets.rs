@@ -61,7 +61,13 @@ async fn alter(
 
     cx.node
         .group_service
-        .with_share_groups(id, |groups, env| groups.alter_offsets(env, id, &offsets))
+        .with_share_groups(id, |groups, env| {
+            if cx.is_operator() {
+                groups.overwrite_offsets(env, id, &offsets)
+            } else {
+                groups.alter_offsets(env, id, &offsets)
+            }
+        })
         .await?;
     Ok(responses)
 }

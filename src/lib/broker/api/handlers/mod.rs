@@ -69,6 +69,7 @@ pub mod k92_delete_share_group_offsets;
 mod acls;
 mod configs;
 mod groups;
+mod restored;
 mod share;
 
 pub use configs::{check_cordon, config_resource};

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | Leader epoch | All partitions, including those created later, start at the *restore epoch*, which is above every earlier epoch |
 //! | Fetch position | The new epoch makes a consumer validate its position and detect the truncation (KIP-320) |
+//! | Offset to commit | It is rejected if it has an older epoch and is not in the log (`handlers/restored.rs`) |
 //! | Topic id | The id of a removed topic is reserved for the next topic of that name |
 //! | Producer id | No id is assigned twice |
 //! | Producer sequence | A log forgets idempotent producers from before the restore epoch, and then accepts any sequence |

@@ -91,6 +91,14 @@ impl ShareService {
         leader
     }
 
+    /// Makes each share-partition of `partition` confirm its state before it delivers more records.
+    pub fn revalidate(&self, partition: &Arc<Partition>) {
+        let leaders: Vec<_> = self.leaders.locked().values().cloned().collect();
+        for leader in leaders.iter().filter(|leader| Arc::ptr_eq(&leader.partition, partition)) {
+            leader.revalidate();
+        }
+    }
+
     /// Releases the records of a closed session, including those in partitions that it had
     /// forgotten.
     pub fn release_all(&self, session: &SessionKey) {

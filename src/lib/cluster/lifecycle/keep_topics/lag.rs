@@ -1,0 +1,152 @@
+//! Finds the consumers that would be left below the log start offset if records were deleted now.
+//!
+//! Such a consumer applies `auto.offset.reset` at its next fetch. With `latest`, it then skips the
+//! first records of the next test.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Range;
+
+use crate::cluster::fetches::{ConsumerFetch, FetchReport};
+use crate::cluster::monitor::operator::Group;
+use crate::types::{OrderBy as _, TopicPartition, WallMs};
+
+/// A consumer counts as running for this long after its last fetch must have returned.
+const IDLE_MS_MAX: i64 = 1000;
+/// Ends the client id with which Kafka Streams reads a changelog. It seeks before each restoration.
+const RESTORE_CONSUMER_SUFFIX: &str = "-restore-consumer";
+
+/// A consumer that is not known to have fetched to the end.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LaggingConsumer {
+    client_id: String,
+    /// The groups in which this client id has the partition.
+    groups: Vec<String>,
+    reason: Reason,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Reason {
+    /// It is fetching the partition, or is the group member that owns it.
+    Behind {
+        tp: TopicPartition,
+        offset: i64,
+        end: i64,
+    },
+    /// It has stopped fetching the partition, and is in no group.
+    Idle {
+        tp: TopicPartition,
+        offset: i64,
+        end: i64,
+    },
+    /// It owns the partition and has not fetched it. It may have exited, if another client has the
+    /// same id.
+    NoFetch(TopicPartition),
+    Rebalancing,
+}
+
+/// What a reset does about a [`LaggingConsumer`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Response {
+    Warn,
+    WaitBrieflyThenWarn,
+    WaitThenFail,
+}
+
+impl LaggingConsumer {
+    pub(super) fn response(&self) -> Response {
+        match self.reason {
+            Reason::Behind { .. } => Response::WaitThenFail,
+            Reason::NoFetch(_) | Reason::Rebalancing => Response::WaitBrieflyThenWarn,
+            Reason::Idle { .. } => Response::Warn,
+        }
+    }
+}
+
+impl fmt::Display for LaggingConsumer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "client '{}'", self.client_id)?;
+        if !self.groups.is_empty() {
+            write!(f, " of group '{}'", self.groups.join("' or '"))?;
+        }
+        match &self.reason {
+            Reason::Behind { tp, offset, end } => {
+                write!(f, " is at offset {offset} of {end} in {tp}")
+            }
+            Reason::Idle { tp, offset, end } => {
+                write!(f, " stopped fetching at offset {offset} of {end} in {tp}")
+            }
+            Reason::NoFetch(tp) => write!(f, " has not fetched from {tp}"),
+            Reason::Rebalancing => write!(f, " is rebalancing"),
+        }
+    }
+}
+
+/// Returns the consumers that have not fetched past the offsets to be `deleted`.
+pub(super) fn lagging_consumers(
+    deleted: &BTreeMap<TopicPartition, Range<i64>>,
+    groups: &[Group],
+    report: &FetchReport,
+    now: WallMs,
+) -> BTreeSet<LaggingConsumer> {
+    let mut lagging = BTreeSet::new();
+    let mut member_ids = BTreeSet::new();
+    // Fetch names no group, so all that is known of a member is its client id.
+    let mut owners: BTreeMap<(&str, &TopicPartition), Vec<String>> = BTreeMap::new();
+    for group in groups.iter().filter(|group| !group.is_share) {
+        for member in group.members.iter().filter(|it| report.client_ids.contains(&it.client_id)) {
+            member_ids.insert(member.client_id.as_str());
+            for tp in &member.assigned {
+                owners.entry((&member.client_id, tp)).or_default().push(group.id.clone());
+            }
+            if !group.is_stable && !deleted.is_empty() {
+                lagging.insert(LaggingConsumer {
+                    client_id: member.client_id.clone(),
+                    groups: vec![group.id.clone()],
+                    reason: Reason::Rebalancing,
+                });
+            }
+        }
+    }
+
+    let mut fetches: BTreeMap<_, Vec<&ConsumerFetch>> =
+        owners.keys().map(|key| (*key, Vec::new())).collect();
+    for fetch in &report.fetches {
+        fetches.entry((&fetch.client_id, &fetch.tp)).or_default().push(fetch);
+    }
+
+    for ((client_id, tp), mut fetches) in fetches {
+        let Some(offsets) = deleted.get(tp) else { continue };
+        let groups = owners.remove(&(client_id, tp)).unwrap_or_default();
+        fetches.order_by_key(|fetch| -fetch.received_at.0);
+
+        // Each owner accounts for one of the newest fetches. Older ones went to a former leader.
+        let running = fetches
+            .iter()
+            .enumerate()
+            .filter(|(nth, it)| *nth < groups.len() || is_running(it, now));
+        let lowest = running.map(|(_, fetch)| fetch.fetch_offset).min();
+        let newest = fetches.first().map(|fetch| fetch.fetch_offset);
+        // A member that has lost the partition no longer needs its position.
+        let may_resume =
+            !member_ids.contains(client_id) && !client_id.ends_with(RESTORE_CONSUMER_SUFFIX);
+
+        let tp = tp.clone();
+        let end = offsets.end;
+        let reason = match (lowest, newest) {
+            (Some(offset), _) if offset < end => Reason::Behind { tp, offset, end },
+            (None, Some(offset)) if may_resume && offsets.contains(&offset) => {
+                Reason::Idle { tp, offset, end }
+            }
+            (_, None) => Reason::NoFetch(tp),
+            (_, Some(_)) => continue,
+        };
+        lagging.insert(LaggingConsumer { client_id: client_id.to_owned(), groups, reason });
+    }
+    lagging
+}
+
+fn is_running(fetch: &ConsumerFetch, now: WallMs) -> bool {
+    let max_wait_ms = i64::try_from(fetch.max_wait.as_millis()).unwrap_or_default();
+    now.0 - fetch.received_at.0 <= max_wait_ms + IDLE_MS_MAX
+}
