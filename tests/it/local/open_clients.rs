@@ -197,6 +197,7 @@ fn a_reset_names_open_clients_and_waits_for_members() {
         assert!(output.stderr.contains(words), "{output:?}");
     }
     stdout(&sandbox, "group wait billing --members 1 --timeout 0s");
+    stdout(&sandbox, "group wait billing --ready");
 
     sandbox.cluster("snapshot save s").assert_success();
     member.signal(Signal::SIGSTOP);

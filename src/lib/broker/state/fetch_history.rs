@@ -80,6 +80,18 @@ impl FetchHistory {
         }
     }
 
+    /// Records that a client has been a member since before this history began.
+    pub fn record_earlier_member(&self, group: &str, member: &str, client: ClientName) {
+        let assignments = self.assignments.locked();
+        let since = assignments.complete_since;
+        let is_known = assignments.members.contains_key(&(group.to_owned(), member.to_owned()));
+        drop(assignments);
+
+        if !is_known {
+            self.record_assignment(group, member, client, since);
+        }
+    }
+
     /// Returns the fetches of all open connections, and the assignment times of `group`.
     pub fn describe(&self, group: &str, image: &ClusterImage) -> DescribeFetchesResponse {
         let open: Vec<_> = self.connections.locked().iter().filter_map(Weak::upgrade).collect();

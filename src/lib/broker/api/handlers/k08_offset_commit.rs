@@ -10,7 +10,7 @@ use crate::wire::api::k08_offset_commit::{
 use crate::wire::error::ErrorCode;
 
 use super::groups::{commit_codes, commit_event, member_identity, to_commit};
-use super::restored::remove_impossible_offsets;
+use super::restored::{record_removed_member, remove_impossible_offsets};
 
 /// First version that names topics by id.
 const IDS_FROM: i16 = 10;
@@ -97,7 +97,11 @@ pub async fn handle(
                 commit_event(&cx.node, ticket, commit, &mut positions)
             })
             .await;
-        for ((at, nth), code) in rejected.merge(positions, commit_codes(reply)) {
+        let codes = commit_codes(reply);
+        if let Err(code) = codes {
+            record_removed_member(cx, &request.group_id, &request.member_id, code);
+        }
+        for ((at, nth), code) in rejected.merge(positions, codes) {
             topics[at].partitions[nth].error_code = code.code();
         }
     }

@@ -11,6 +11,7 @@ use crate::group::{Event, InstanceId, Join, JoinRejection, JoinReply, MemberId, 
 use crate::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse, ResponseMember};
 
 use super::groups::{member, random_uuid, submit};
+use super::restored::record_removed_member;
 
 /// First version in which a new member must join again with the id that it is given (KIP-394).
 const ID_FIRST_FROM: i16 = 4;
@@ -36,6 +37,7 @@ pub async fn handle(cx: &Context, version: i16, request: JoinGroupRequest) -> Jo
         }
         Err(unavailable) => (member_id, to_wire::unavailable(unavailable)),
     };
+    record_removed_member(cx, &group, &member_id, error);
     JoinGroupResponse { error_code: error.code(), member_id, ..JoinGroupResponse::default() }
 }
 

@@ -8,6 +8,7 @@ use crate::group::{Event, Reply};
 use crate::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use super::groups::{code_of, member_identity, submit};
+use super::restored::record_removed_member;
 
 pub async fn handle(cx: &Context, _version: i16, request: HeartbeatRequest) -> HeartbeatResponse {
     if let Err(code) = cx.may(AclOperation::Read, AclResource::Group(&request.group_id)) {
@@ -24,5 +25,6 @@ pub async fn handle(cx: &Context, _version: i16, request: HeartbeatRequest) -> H
         Ok(result) => code_of(&result),
         Err(unavailable) => to_wire::unavailable(unavailable).code(),
     };
+    record_removed_member(cx, &request.group_id, &request.member_id, error_code.into());
     HeartbeatResponse { error_code, ..HeartbeatResponse::default() }
 }

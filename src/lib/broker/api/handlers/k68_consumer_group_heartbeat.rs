@@ -46,6 +46,7 @@ pub async fn handle(
 
     let group = request.group_id.clone();
     let epoch = request.member_epoch;
+    let member_id = request.member_id.clone();
     let beat = Box::new(heartbeat(cx, version, request));
     let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
         Ok(Ok(reply)) => {
@@ -55,7 +56,9 @@ pub async fn handle(
             return response(reply, epoch);
         }
         Ok(Err(error)) => {
-            (super::heartbeat_error(&cx.node, epoch, to_wire::group(error)), error.to_string())
+            let code = super::heartbeat_error(&cx.node, epoch, to_wire::group(error));
+            super::restored::record_removed_member(cx, &group, &member_id, code);
+            (code, error.to_string())
         }
         Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
     };

@@ -79,6 +79,22 @@ pub async fn ensure_transactions_topic(node: &Node) {
     }
 }
 
+/// Records a member whose request failed with `code`, if a restore may have removed it. It has kept
+/// fetching, and those fetches would otherwise look like another consumer's once it has rejoined.
+pub fn record_removed_member(cx: &Context, group: &str, member: &str, code: ErrorCode) {
+    let is_unknown = matches!(
+        code,
+        ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::GroupIdNotFound
+    );
+    if is_unknown
+        && !member.is_empty()
+        && let Some(history) = &cx.node.fetch_history
+        && cx.node.image().annotations().restore_epoch > LeaderEpoch::ZERO
+    {
+        history.record_earlier_member(group, member, cx.client_name());
+    }
+}
+
 async fn check(node: &Node, offset: &OffsetToCommit, epoch: LeaderEpoch) -> Result<(), ErrorCode> {
     // Every client retries after this error, without looking for another coordinator.
     let end = end_of_epoch(node, &offset.partition, epoch).await;
