@@ -54,8 +54,10 @@ mod compat;
 mod definition;
 mod error;
 mod faults;
+mod fetches;
 mod lifecycle;
 mod monitor;
+mod positions;
 mod security;
 mod store;
 mod system;
@@ -81,10 +83,18 @@ pub use faults::pause::admit_launcher;
 pub use faults::requests::{add_request_fault, remove_request_faults, request_faults};
 #[doc(hidden)]
 pub use faults::trace::{RequestTrace, TraceEvent};
+#[doc(hidden)]
+pub use fetches::{ConsumerFetch, FetchReport, MemberAssignments, consumer_fetches};
 pub use lifecycle::command::{CommandOutcome, run};
+#[doc(hidden)]
+pub use lifecycle::keep_topics::{EmptiedTopics, KeepTopicsOutcome, LaggingConsumer};
 #[doc(hidden)]
 pub use lifecycle::log_maintenance::{LogAction, MaintainedReplica, maintain_logs};
 pub use lifecycle::membership::{DrainProgress, PlannedReassignment};
+#[doc(hidden)]
+pub use lifecycle::rejoin::OpenClients;
+#[doc(hidden)]
+pub use lifecycle::services::schema_id_file;
 pub use lifecycle::services::{Service, ServiceStatus};
 pub use lifecycle::temporary::{
     TemporaryCluster, follow_owner, follow_owner_as_service, temporary_clusters,
@@ -93,6 +103,8 @@ pub use lifecycle::up::{NODES_DEFAULT, Plan, StartOutcome, Up};
 pub use monitor::catch_up::{spread_leaders, until_fully_replicated};
 pub use monitor::status::{NodeStatus, Partitions, Role, Status, stranded};
 pub use monitor::watch::{Change, Watch};
+#[doc(hidden)]
+pub use positions::PositionCheck;
 pub use security::issuer::TokenIssuer;
 pub use store::data_dir::{cluster_id, has_quorum};
 pub use store::home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};

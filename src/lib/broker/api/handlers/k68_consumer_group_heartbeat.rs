@@ -46,11 +46,19 @@ pub async fn handle(
 
     let group = request.group_id.clone();
     let epoch = request.member_epoch;
+    let member_id = request.member_id.clone();
     let beat = Box::new(heartbeat(cx, version, request));
     let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
-        Ok(Ok(reply)) => return response(reply, epoch),
+        Ok(Ok(reply)) => {
+            if reply.assignment.is_some() {
+                cx.record_assignment(&group, &reply.member.to_string());
+            }
+            return response(reply, epoch);
+        }
         Ok(Err(error)) => {
-            (super::heartbeat_error(&cx.node, epoch, to_wire::group(error)), error.to_string())
+            let code = super::heartbeat_error(&cx.node, epoch, to_wire::group(error));
+            super::restored::record_removed_member(cx, &group, &member_id, code);
+            (code, error.to_string())
         }
         Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
     };
