@@ -22,20 +22,20 @@ pub async fn wait_for_append() {
     }
 }
 
-/// Returns whether a simulation has filled the disk.
+/// Returns the free space of a simulated disk, or `None` for a real one.
 #[inline]
-pub fn is_filled() -> bool {
+pub fn simulated_free_bytes() -> Option<u64> {
     #[cfg(test)]
     if let Some(machine) = super::simulated::current_machine() {
-        return machine.state().is_disk_full;
+        return Some(if machine.state().is_disk_full { 0 } else { 1 << 40 });
     }
-    false
+    None
 }
 
 /// Fails if a simulation has filled the disk. Call it before a write that needs new space.
 #[inline]
 pub fn check_space() -> io::Result<()> {
-    if is_filled() {
+    if simulated_free_bytes() == Some(0) {
         return Err(rustix::io::Errno::NOSPC.into());
     }
     Ok(())

@@ -18,6 +18,16 @@ pub use clock::{Instant, system_time, to_instant};
 pub(crate) use task::select;
 pub use task::{JoinSet, cores_count, long_computation, spawn, spawn_blocking};
 
+/// Returns whether the caller is simulated. It then has all memory and descriptors that it wants,
+/// and all files are in the page cache, whatever the real machine has.
+#[inline]
+pub fn is_simulated() -> bool {
+    #[cfg(test)]
+    return simulated::is_running();
+    #[cfg(not(test))]
+    return false;
+}
+
 /// A hash map. In unit tests, its order is the same in every run.
 #[cfg(test)]
 pub type HashMap<K, V> =

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::sys;
+use crate::host;
 
 /// The Linux default of `vm.max_map_count`.
 const MAPPINGS_MAX_DEFAULT: u64 = 65_530;
@@ -48,7 +49,8 @@ impl ResourceBudget {
     /// Returns whether the budget is used up. Logs then close idle files and mappings, and open
     /// only those that they need immediately.
     pub fn are_short(&self) -> bool {
-        let are_short = self.held_count.load(Ordering::Relaxed) >= *self.share;
+        let are_short =
+            !host::is_simulated() && self.held_count.load(Ordering::Relaxed) >= *self.share;
         if are_short {
             self.were_short.store(true, Ordering::Relaxed);
         }
@@ -58,12 +60,14 @@ impl ResourceBudget {
     /// Returns whether the budget is exceeded by a twelfth, which only units that are in active use
     /// can cause.
     pub fn are_very_short(&self) -> bool {
-        self.held_count.load(Ordering::Relaxed) >= self.share.saturating_add(*self.share / 12)
+        !host::is_simulated()
+            && self.held_count.load(Ordering::Relaxed)
+                >= self.share.saturating_add(*self.share / 12)
     }
 
     /// Returns whether [`ResourceBudget::are_short`] has ever returned `true`.
     pub fn were_short(&self) -> bool {
-        self.were_short.load(Ordering::Relaxed)
+        !host::is_simulated() && self.were_short.load(Ordering::Relaxed)
     }
 
     /// Counts one more unit in use.

@@ -214,8 +214,8 @@ pub struct DiskSpace {
 /// Returns the space of the file system that contains `path`.
 pub fn disk_space(path: &Path) -> io::Result<DiskSpace> {
     let mut space = DiskSpace::of(&statvfs(path)?);
-    if host::disk::is_filled() {
-        space.bytes_usable = 0;
+    if let Some(free_bytes) = host::disk::simulated_free_bytes() {
+        space.bytes_usable = free_bytes;
     }
     Ok(space)
 }

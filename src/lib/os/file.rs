@@ -14,6 +14,7 @@ use rustix::io::Errno;
 use super::budget::{BudgetGuard, DESCRIPTORS};
 use super::durable::is_unsupported;
 use super::sys;
+use crate::host;
 
 /// An open file. It stays readable after it is renamed or deleted.
 #[derive(Debug)]
@@ -82,6 +83,9 @@ impl LogFile {
     /// Like [`LogFile::read_at`], but returns `false` instead of blocking on the disk. It blocks if
     /// the file system cannot tell.
     pub fn read_cached_at(&self, position: u64, into: &mut [u8]) -> io::Result<bool> {
+        if host::is_simulated() {
+            return self.read_at(position, into).map(|()| true);
+        }
         match sys::read_cached(&self.file, position, into) {
             Ok(bytes_len) if bytes_len == into.len() => {
                 self.page_read.store(page_of(position), Ordering::Relaxed);
@@ -98,7 +102,7 @@ impl LogFile {
     /// Returns whether the byte at `position` is known to be missing from the page cache. It starts
     /// no read. Kernels before 6.5 always give `false`.
     pub fn is_uncached_at(&self, position: u64) -> bool {
-        sys::is_cached(&self.file, position, position) == Some(false)
+        !host::is_simulated() && sys::is_cached(&self.file, position, position) == Some(false)
     }
 
     /// Reads up to `into.len()` bytes from `position`, and returns how many it read.
@@ -266,6 +270,9 @@ impl FileSlice {
     /// Kernels before 6.5 can check only the first and last byte. If the file system cannot tell,
     /// the result is `true`.
     pub fn is_in_memory(&self) -> bool {
+        if host::is_simulated() {
+            return true;
+        }
         let Some(last) =
             self.bytes_len.checked_sub(1).map(|bytes_len| self.position + bytes_len as u64)
         else {

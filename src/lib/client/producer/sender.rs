@@ -99,13 +99,14 @@ pub(super) enum IdentityState {
     Stale(Identity, Renewal),
 }
 
-/// How an idempotent producer restarts its sequences, from the weaker to the stronger way.
+/// How an idempotent producer restarts its sequences. If both ways are due, it takes the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Renewal {
     /// The next epoch of the same id (KIP-360), after a batch has failed in doubt. If that batch
     /// reaches the leader after later records, its old epoch gets it rejected.
     NextEpoch,
-    /// A new id, because a broker has lost the state of this one or has rejected it.
+    /// A new id, because a broker has lost the state of this one or has rejected it. That does not
+    /// fence a late batch of the old id.
     NewId,
 }
 

@@ -8,7 +8,7 @@
 //! | A machine that is off | Like blocked links. Afterwards, it resets its old connections |
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -49,8 +49,8 @@ struct Network {
     connections_count: u64,
     sockets: BTreeMap<SocketId, SocketState>,
     listeners: BTreeMap<SocketAddr, Backlog>,
-    /// The links that carry nothing, by sender and receiver.
-    blocked: BTreeSet<(Machine, Machine)>,
+    /// The links that carry nothing, by sender and receiver, once for each fault that blocks them.
+    blocked: Vec<(Machine, Machine)>,
     /// The longest delay that is added to a packet from or to a machine.
     delays: BTreeMap<Machine, Duration>,
     /// The most unread data in one direction. 0 means no limit.
@@ -348,11 +348,15 @@ pub fn set_delay(machine: Machine, delay_max: Duration) {
 
 /// Blocks one direction of a link.
 pub fn block(from: Machine, to: Machine) {
-    with_network(|network| network.blocked.insert((from, to)));
+    with_network(|network| network.blocked.push((from, to)));
 }
 
+/// Undoes one call of [`block`].
 pub fn unblock(from: Machine, to: Machine) {
-    with_network(|network| network.blocked.remove(&(from, to)));
+    with_network(|network| {
+        let index = network.blocked.iter().position(|link| *link == (from, to));
+        network.blocked.swap_remove(index.expect("the link is blocked"));
+    });
     retransmit_all();
 }
 

@@ -16,7 +16,6 @@ use crate::sim::report::Invariant;
 use crate::types::limits::DISK_STALL_MIN;
 use crate::types::{BrokerId, LeaderEpoch, TopicId};
 
-use super::convergence;
 use super::plan::machine_of;
 use super::world::{World, lock};
 
@@ -87,17 +86,6 @@ impl Drop for Disturbance<'_> {
     fn drop(&mut self) {
         lock(&self.0.0)[self.1].end = Some(Instant::now());
     }
-}
-
-/// Returns whether a controller that stops now must hand over its role: the cluster is healthy, and
-/// no node has had a fault lately.
-pub fn must_hand_over(world: &World, controller: Machine) -> bool {
-    let Some(node) = world.nodes.serving(controller) else { return false };
-    let roles = &node.quorum.roles;
-    roles.role().i_lead
-        && roles.members().voters.len() > 1
-        && convergence::check_metadata(world).is_ok()
-        && is_quiet(world)
 }
 
 /// Returns whether no node has had a fault lately.
@@ -178,9 +166,10 @@ impl Watcher {
 
     fn check_handover(&mut self, faulty: Machine) {
         let world = &self.world;
+        // A node whose Raft driver hangs too does not learn that it was replaced, so ask another.
         let is_stalled_controller = |node: Arc<Node>| {
             let newest = world.nodes.most_current().map(|other| other.metadata.applied());
-            node.quorum.roles.role().i_lead
+            world.nodes.controller() == Some(faulty)
                 && node.quorum.roles.members().voters.len() >= 3
                 && Some(node.metadata.applied()) < newest
         };

@@ -7,6 +7,7 @@ use crate::controller::ClusterImage;
 use crate::host::simulated::Machine;
 use crate::inspect;
 use crate::sim::report::Invariant;
+use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use crate::wire::records::{BatchView, split_batches};
 
 use super::nodes::data_dir;
@@ -97,11 +98,34 @@ pub fn check_files(world: &World) {
         for index in 0..topic.partitions.len() {
             let name = format!("{}-{index}", topic.name);
             let replicas = replicas_of(world, topic.name.as_str(), index);
+            let committed_end = high_watermark(world, &topic.name, index);
             for (machine, batches) in &replicas {
                 check_order(world, &name, *machine, batches);
+                check_end(world, &name, *machine, batches, committed_end);
                 compare(world, &name, &replicas[0], (*machine, batches), is_compacted);
             }
         }
+    }
+}
+
+/// Returns the highest high watermark of a partition on any node.
+fn high_watermark(world: &World, topic: &TopicName, index: usize) -> i64 {
+    let partition = PartitionIndex::new(index as i32).expect("not negative");
+    let tp = TopicPartition { topic: topic.clone(), partition };
+    let nodes = world.plan.nodes().into_iter().filter_map(|machine| world.nodes.serving(machine));
+    let replicas = nodes.filter_map(|node| node.partition(&tp));
+    replicas.map(|replica| replica.high_watermark().get()).max().unwrap_or(0)
+}
+
+/// An ISR member has all committed records.
+fn check_end(world: &World, name: &str, machine: Machine, batches: &Batches, committed_end: i64) {
+    let end = batches.values().last().map_or(0, |bytes| {
+        let batch = BatchView::first(bytes).expect("was parsed before");
+        batch.header().base_offset + i64::from(batch.header().last_offset_delta) + 1
+    });
+    if end < committed_end {
+        let details = format!("{name} on node {} ends at {end}, before {committed_end}", machine.0);
+        world.violate(Invariant::Durability, details);
     }
 }
 

@@ -139,14 +139,20 @@ struct Injector {
     world: Arc<World>,
     /// The nodes that have a backup.
     backups: Mutex<BTreeSet<Machine>>,
+    /// The faults that each node has. The end of a second one of a kind would end the first too.
+    active: Mutex<BTreeSet<(Machine, Fault)>>,
     /// Held while the nodes are backed up or restored.
     restoring: tokio::sync::Mutex<()>,
 }
 
 /// Injects faults until the recovery begins, and returns when they have ended.
 pub async fn inject(world: Arc<World>) {
-    let injector =
-        Arc::new(Injector { world, backups: Mutex::default(), restoring: Default::default() });
+    let injector = Arc::new(Injector {
+        world,
+        backups: Mutex::default(),
+        active: Mutex::default(),
+        restoring: Default::default(),
+    });
     let world = &injector.world;
     let mut lasting = JoinSet::new();
     if let Some(injection) = world.plan.lasting {
@@ -175,6 +181,16 @@ impl Injector {
             Some(controller) if injection.prefers_controller => controller,
             Some(_) | None => injection.node,
         };
+        let exclusive =
+            (node, if fault == Fault::ControllerChurn { Fault::SlowComputation } else { fault });
+        let is_new = lock(&self.active).insert(exclusive);
+        if !is_new && fault == Fault::ControllerChurn {
+            self.churn_controllers(duration).await;
+        }
+        if !is_new {
+            return;
+        }
+
         tracing::info!("fault {fault:?} on node {} for {duration:?}, up to {strength:?}", node.0);
         match fault {
             Fault::Delay => self.delay(node, strength, duration).await,
@@ -231,6 +247,7 @@ impl Injector {
             Fault::RestoredNode => self.restore_node(node, duration).await,
             Fault::RestoredCluster => self.restore_cluster().await,
         }
+        lock(&self.active).remove(&exclusive);
         tracing::info!("fault {fault:?} on node {} has ended", node.0);
     }
 
@@ -396,6 +413,7 @@ impl Injector {
         }
         let outage = self.world.nodes.take_down(node, Shutdown::Killed).await;
         tracing::info!("emptying the directory of node {}", node.0);
+        self.world.nodes.record_replaced_files(node);
         outage.empty_directory();
         self.world.sleep_during_faults(duration).await;
     }
@@ -413,6 +431,7 @@ impl Injector {
         }
         let outage = self.world.nodes.take_down(node, Shutdown::Killed).await;
         tracing::info!("restoring node {}", node.0);
+        self.world.nodes.record_replaced_files(node);
         outage.restore();
         self.world.sleep_during_faults(duration).await;
     }

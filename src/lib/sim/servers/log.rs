@@ -19,6 +19,9 @@ thread_local! {
 pub fn capture(level: Level) -> tracing::subscriber::DefaultGuard {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
+        // While only one subscriber exists, a thread without it would disable the events that it
+        // reaches first, for all threads.
+        std::mem::forget(tracing::Dispatch::new(Collector(Level::ERROR)));
         let previous = std::panic::take_hook();
         // The broker and tokio catch panics, so a run would otherwise miss them.
         std::panic::set_hook(Box::new(move |panic| {

@@ -20,6 +20,8 @@ use crate::sim::report::Invariant;
 use crate::types::files::QUORUM;
 
 use super::containment::{self, Impact};
+use super::convergence;
+use super::operator::Operation;
 use super::plan::{CLIENT_PORT, INTERNAL_PORT, Plan, id_of, machine_of, millis};
 use super::world::{World, lock};
 
@@ -55,6 +57,8 @@ struct NodeState {
     is_serving: bool,
     /// Whether the disk has been full since this process started.
     had_full_disk: bool,
+    /// Whether the directory has ever been emptied or restored.
+    has_replaced_files: bool,
 }
 
 struct OutageRequest {
@@ -99,6 +103,10 @@ impl Nodes {
     /// Returns the controller, according to the most current node.
     pub fn controller(&self) -> Option<Machine> {
         self.most_current()?.quorum.roles.role().leader.map(machine_of)
+    }
+
+    pub fn record_replaced_files(&self, machine: Machine) {
+        lock(&self.0[&machine].state).has_replaced_files = true;
     }
 
     pub fn record_full_disk(&self, machine: Machine) {
@@ -171,17 +179,21 @@ async fn stop_gracefully(
     stop: oneshot::Sender<()>,
     process: JoinHandle<Option<String>>,
 ) {
-    let mut must_hand_over = containment::must_hand_over(world, machine);
+    let was_healthy = containment::is_quiet(world) && convergence::check_metadata(world).is_ok();
     let node = world.nodes.serving(machine);
     let _disturbance =
-        if must_hand_over { None } else { Some(world.disturbances.begin(machine, Impact::Severe)) };
+        if was_healthy { None } else { Some(world.disturbances.begin(machine, Impact::Severe)) };
     let _ = stop.send(());
     let exit = timeout(STOP_TIMEOUT, process).await;
 
-    must_hand_over &= containment::is_quiet(world);
-    if must_hand_over && node.is_some_and(|node| node.quorum.roles.role().i_lead) {
-        let details = format!("controller {} has stopped without a handover", machine.0);
-        world.violate(Invariant::Containment, details);
+    if was_healthy && containment::is_quiet(world) {
+        let roles = &node.expect("all nodes were serving").quorum.roles;
+        if exit.is_err() {
+            world.violate(Invariant::Liveness, format!("node {} does not stop", machine.0));
+        } else if roles.role().i_lead && roles.members().voters.len() > 1 {
+            let details = format!("controller {} has stopped without a handover", machine.0);
+            world.violate(Invariant::Containment, details);
+        }
     }
     if let Ok(Ok(Some(reason))) = exit {
         handle_exit(world, machine, &reason);
@@ -268,7 +280,7 @@ fn handle_exit(world: &World, machine: Machine, reason: &str) {
     tracing::info!("node {} has exited: {reason}", machine.0);
     let data = data_dir(world, machine);
     let had_full_disk = lock(&world.nodes.0[&machine].state).had_full_disk;
-    if Server::needs_restart(&data) {
+    if Server::needs_restart(&data) && may_have_served_alone(world, machine) {
         Branch::FounderRejoined.reach();
         world.allow_data_loss("a restored founder has served alone");
     } else if reason.starts_with(LOST_METADATA) && world.may_have_lost_data() {
@@ -279,6 +291,16 @@ fn handle_exit(world: &World, machine: Machine, reason: &str) {
     } else if !(had_full_disk && reason.contains("No space left on device")) {
         world.violate(Invariant::NodesStayUp, format!("node {} exited: {reason}", machine.0));
     }
+}
+
+/// Returns whether a node may have started from files, or with `--peers`, that make it the only
+/// voter.
+fn may_have_served_alone(world: &World, machine: Machine) -> bool {
+    let plan = &world.plan;
+    let was_only_voter =
+        plan.voters_count == 1 || plan.operations.contains(&Operation::ChangeVoters);
+    let has_replaced_files = lock(&world.nodes.0[&machine].state).has_replaced_files;
+    world.may_have_lost_data() || (has_replaced_files && was_only_voter)
 }
 
 /// A source that does not exist is copied as an empty directory.

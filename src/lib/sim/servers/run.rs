@@ -22,6 +22,8 @@ use super::{containment, convergence, faults, log, nodes, operator, workloads};
 
 /// How long a cluster without faults may take to start, to recover, or to serve the last requests.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A run that takes longer has hung.
+const RUN_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a recovered cluster must stay so. A node that has just been cut off does not know yet.
 const STABLE_FOR: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -57,8 +59,7 @@ pub fn simulate<F: Future<Output = ()> + Send + 'static>(
     plan: fn() -> Plan,
     script: fn(Arc<World>) -> F,
 ) -> Outcome {
-    // Logs close their files when the process has few descriptors left, which would make a run
-    // depend on the other tests.
+    // Several simulations of five nodes can run at once.
     sys::raise_descriptor_limit();
     let level = std::env::var("KLOG_SIM_LOG").ok().and_then(|level| level.parse().ok());
     let dir = temporary_dir();
@@ -76,6 +77,7 @@ pub fn simulate<F: Future<Output = ()> + Send + 'static>(
         host::select! {
             _ = host::spawn(script(Arc::clone(&world))) => (),
             () = world.violated() => (),
+            () = sleep(RUN_TIMEOUT) => world.violate(Invariant::Liveness, "the run does not end"),
             () = simulated::busy_loop() => {
                 world.violate(Invariant::Liveness, "a task is in a busy loop");
             }

@@ -75,6 +75,11 @@ fn check_seeds(first: usize) {
         simulated_time.as_secs()
     );
     assert!(failures.is_empty(), "failed seeds: {failures:?}");
+    if requested_seeds().is_none() {
+        let reached_count = branches.values().filter(|count| **count > 0).count();
+        assert!(2 * lossless_count >= seeds_count, "few runs have checked the clients' histories");
+        assert!(4 * reached_count >= branches.len(), "the faults have had few effects");
+    }
 }
 
 #[test]

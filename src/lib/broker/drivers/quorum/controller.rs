@@ -31,7 +31,7 @@ use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
 use super::driver::DriverCommand;
 use super::elections::contacts_of;
 use super::membership::next_member_change;
-use super::report::REPLICA_LIMIT;
+use super::report::replica_limit;
 use super::roles::{Members, Role};
 use super::{QuorumHandle, entry};
 
@@ -485,8 +485,8 @@ impl Term<'_> {
         }
 
         let me = self.controller.metadata.node_id();
-        if image.annotations().replica_limits.get(&me) != Some(&*REPLICA_LIMIT) {
-            let record = Annotation::ReplicaLimit(me, *REPLICA_LIMIT).to_record();
+        if image.annotations().replica_limits.get(&me) != Some(&replica_limit()) {
+            let record = Annotation::ReplicaLimit(me, replica_limit()).to_record();
             image.apply(&record);
             records.push(record);
         }

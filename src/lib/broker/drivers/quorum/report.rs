@@ -8,6 +8,7 @@ use crate::broker::error::ControlError;
 use crate::broker::storage::capacity::replica_capacity;
 use crate::broker::to_wire;
 use crate::controller::{Annotation, InternalCommand};
+use crate::host;
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex};
 use crate::wire::api::k30006_broker_report::{BrokerReportRequest, BrokerReportResponse, LogEpoch};
 
@@ -17,7 +18,10 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The number of partition replicas that fit in this node's memory.
-pub(super) static REPLICA_LIMIT: LazyLock<usize> = LazyLock::new(replica_capacity);
+pub(super) fn replica_limit() -> usize {
+    static LIMIT: LazyLock<usize> = LazyLock::new(replica_capacity);
+    if host::is_simulated() { 100_000 } else { *LIMIT }
+}
 
 impl ControllerClient {
     /// Retries until the controller has the report. Returns at once if there is nothing new, or if
@@ -26,12 +30,12 @@ impl ControllerClient {
         let me = self.metadata.node_id();
         let is_cordoned = self.metadata.has_static_cordon();
         let request = BrokerReportRequest {
-            replica_limit: i64::try_from(*REPLICA_LIMIT).unwrap_or(i64::MAX),
+            replica_limit: i64::try_from(replica_limit()).unwrap_or(i64::MAX),
             logs,
             is_cordoned,
         };
         while !request.logs.is_empty()
-            || self.replica_limit_of(me) != Some(*REPLICA_LIMIT)
+            || self.replica_limit_of(me) != Some(replica_limit())
             || self.has_static_cordon(me) != is_cordoned
         {
             let response = match self.controller_id() {

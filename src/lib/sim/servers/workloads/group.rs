@@ -147,17 +147,18 @@ async fn process(world: &World, consumer: &Consumer, fetched: &Fetched, history:
     }
 }
 
-/// Waits until the group has processed the records that exist now.
+/// Waits until the group has processed the records that exist now, and has had a commit confirmed.
 async fn wait_until_caught_up(world: &World, client: &Client, history: &Mutex<History>) {
     let partitions = partitions_of(EVENTS, world.plan.partitions_count);
     let consumer = Consumer::new(client);
     let ends = retry("get the end offsets", || consumer.end_offsets(&partitions)).await;
     let is_behind = || {
         let history = lock(history);
-        ends.iter().any(|(tp, end)| {
-            let last = Offset::new(end.get() - 1);
-            last.is_some_and(|last| !history.processed.contains(&(tp.partition, last)))
-        })
+        history.confirmed.is_empty()
+            || ends.iter().any(|(tp, end)| {
+                let last = Offset::new(end.get() - 1);
+                last.is_some_and(|last| !history.processed.contains(&(tp.partition, last)))
+            })
     };
     // After a loss, the committed offsets can be past the records that are written next.
     while is_behind() && !world.may_have_lost_data() {

@@ -20,7 +20,7 @@ use crate::client::{
 use crate::host;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
-use super::world::{World, connect, retry};
+use super::world::{Phase, World, connect, retry};
 
 /// The topic that `records` writes, and that the groups read.
 const EVENTS: &str = "events";
@@ -134,6 +134,26 @@ async fn consumer_from_start(
     let mut consumer = Consumer::new(client);
     consumer.assign(&positions).await?;
     Ok(consumer)
+}
+
+/// Returns whether a consumer may stop: the cluster has recovered, and it has read everything that
+/// was committed by then. `ends` keeps those offsets between calls.
+async fn has_caught_up(
+    world: &World,
+    consumer: &Consumer,
+    partitions: &[TopicPartition],
+    ends: &mut Option<BTreeMap<TopicPartition, Offset>>,
+) -> bool {
+    if !world.has_reached(Phase::End) {
+        return false;
+    }
+    if world.may_have_lost_data() {
+        return true;
+    }
+    if ends.is_none() {
+        *ends = Some(retry("get the end offsets", || consumer.end_offsets(partitions)).await);
+    }
+    ends.iter().flatten().all(|(tp, end)| consumer.position(tp) >= Some(*end))
 }
 
 /// Reads the committed records of partitions, with a new client, up to their current ends.

@@ -10,17 +10,21 @@ use tokio::time::sleep;
 use crate::client::{DeliveryReport, Event, NewRecord, Producer, PushError};
 use crate::sim::report::Invariant;
 use crate::sim::servers::plan::{choose, millis, number};
-use crate::sim::servers::world::{Phase, World, lock, retry};
+use crate::sim::servers::world::{Phase, RETRY_BACKOFF, World, lock, retry};
 use crate::types::{Offset, PartitionIndex, TopicPartition};
 
 use super::{
-    EVENTS, Keys, POLL_TIMEOUT, connect_reader, consumer_from_start, keys_of, on_own_machine,
-    partitions_of, read_all, topic_name,
+    EVENTS, Keys, POLL_TIMEOUT, connect_reader, consumer_from_start, has_caught_up, keys_of,
+    on_own_machine, partitions_of, read_all, topic_name,
 };
+
+/// The tag with which `send` reports a record.
+const UNTAGGED: u64 = 0;
 
 #[derive(Default)]
 struct History {
-    acknowledged: Keys,
+    /// Each acknowledged record's partition and offset, and its key.
+    acknowledged: Vec<((PartitionIndex, Offset), String)>,
     /// The records that the producer reported as certainly not stored.
     rejected: BTreeSet<String>,
 }
@@ -43,8 +47,12 @@ pub async fn run(world: Arc<World>) {
     let stored = read_all(&world, &partitions).await;
 
     let history = lock(&history);
-    check_stored(&world, Invariant::Durability, &history.acknowledged, &stored);
-    check_stored(&world, Invariant::CommittedReads, &consumed, &stored);
+    for (place, key) in &history.acknowledged {
+        check_stored(&world, Invariant::Durability, *place, key, &stored);
+    }
+    for (place, key) in &consumed {
+        check_stored(&world, Invariant::CommittedReads, *place, key, &stored);
+    }
     check_order(&world, &stored, &history.rejected);
 }
 
@@ -78,6 +86,13 @@ async fn produce(world: Arc<World>, producer_number: u64, history: Arc<Mutex<His
             }
             sleep(millis(1..=pause_ms_max)).await;
         }
+        // A producer that has lived through the faults must work again. Clients restart after a loss.
+        if world.has_reached(Phase::End) && !world.may_have_lost_data() {
+            while let Err(error) = writer.send(&NewRecord::default()).await {
+                tracing::info!("cannot write after the recovery: {error}");
+                sleep(RETRY_BACKOFF).await;
+            }
+        }
         let _ = producer.close().await;
     }
 }
@@ -85,10 +100,9 @@ async fn produce(world: Arc<World>, producer_number: u64, history: Arc<Mutex<His
 fn record_delivery(history: &Mutex<History>, producer_number: u64, report: &DeliveryReport) {
     let mut history = lock(history);
     let key_of = |tag| format!("{producer_number}:{tag}");
-    for (tag, offset) in report.offsets() {
+    for (tag, offset) in report.offsets().filter(|(tag, _)| *tag != UNTAGGED) {
         let place = (report.tp().partition, offset);
-        // Only after a loss can an offset be acknowledged twice. The check then finds the first.
-        history.acknowledged.entry(place).or_insert_with(|| key_of(tag));
+        history.acknowledged.push((place, key_of(tag)));
     }
     if let Err(error) = report.outcome() {
         tracing::info!("a batch for {} has failed: {error}", report.tp());
@@ -104,7 +118,8 @@ async fn follow(world: Arc<World>, partitions: Vec<TopicPartition>) -> Keys {
     let mut consumer = retry("assign", || consumer_from_start(&client, &partitions)).await;
     let mut consumed = Keys::new();
     let mut next: BTreeMap<PartitionIndex, Offset> = BTreeMap::new();
-    while !world.has_reached(Phase::End) {
+    let mut ends = None;
+    while !has_caught_up(&world, &consumer, &partitions, &mut ends).await {
         let fetched = match consumer.poll(POLL_TIMEOUT).await {
             Ok(Some(Event::Records(fetched))) => fetched,
             Ok(Some(Event::Failed { error, .. })) | Err(error) => {
@@ -140,13 +155,16 @@ async fn write_to_each(world: &World, partitions: &[TopicPartition]) {
     }
 }
 
-fn check_stored(world: &World, invariant: Invariant, expected: &Keys, stored: &Keys) {
-    for (place @ (partition, offset), key) in expected {
-        let found = stored.get(place);
-        if found != Some(key) {
-            let details = format!("partition {partition} has {found:?} at {offset}, and not {key}");
-            world.violate_data(invariant, details);
-        }
+fn check_stored(
+    world: &World,
+    invariant: Invariant,
+    place: (PartitionIndex, Offset),
+    key: &str,
+    stored: &Keys,
+) {
+    let found = stored.get(&place).map(String::as_str);
+    if found != Some(key) {
+        world.violate_data(invariant, format!("{place:?} has {found:?}, and not {key}"));
     }
 }
 

@@ -50,12 +50,36 @@ pub async fn run(world: Arc<World>) {
     for member in members {
         member.await;
     }
+    check_no_redelivery(&world, &history).await;
+}
+
+/// A new member of a recovered cluster gets no record whose acceptance was confirmed.
+async fn check_no_redelivery(world: &World, history: &Mutex<History>) {
+    if world.may_have_lost_data() {
+        return;
+    }
+    let client = world.connect().await;
+    let topics = [topic_name(EVENTS)];
+    let mut consumer = retry("join", || ShareConsumer::join(&client, GROUP, &topics)).await;
+    while !consumer.is_idle() {
+        let polled = consumer.poll(RECORDS_PER_POLL_MAX, POLL_TIMEOUT).await;
+        let Some(ShareEvent::Records(records)) = polled.expect("the cluster has recovered") else {
+            continue;
+        };
+        for place in places_of(&records) {
+            if lock(history).confirmed.contains(&place) {
+                let details = format!("{place:?} was delivered after its acceptance");
+                world.violate(Invariant::ShareAcceptance, details);
+            }
+        }
+        consumer.acknowledge(records.deliveries(), AcknowledgeType::Accept);
+    }
 }
 
 async fn member(world: Arc<World>, history: Arc<Mutex<History>>) {
     while !lock(&history).is_done {
         let client = world.connect().await;
-        match work(&world, &client, &history).await {
+        match work(&client, &history).await {
             Ok(accepted) => lock(&history).confirmed.extend(accepted),
             Err(error) => tracing::info!("the share consumer has failed: {error}"),
         }
@@ -64,17 +88,7 @@ async fn member(world: Arc<World>, history: Arc<Mutex<History>>) {
 }
 
 /// Is a member for a random time. Returns the records whose acceptance was confirmed.
-async fn work(
-    world: &World,
-    client: &Client,
-    history: &Mutex<History>,
-) -> Result<Vec<Place>, ClientError> {
-    // What a member that joins a recovered cluster must never get.
-    let mut forbidden = BTreeSet::new();
-    if world.has_reached(Phase::End) {
-        forbidden = lock(history).confirmed.clone();
-    }
-
+async fn work(client: &Client, history: &Mutex<History>) -> Result<Vec<Place>, ClientError> {
     let mut consumer = ShareConsumer::join(client, GROUP, &[topic_name(EVENTS)]).await?;
     let leaves_at = Instant::now() + millis(1_000..=5_000);
     let mut accepted = Vec::new();
@@ -83,10 +97,6 @@ async fn work(
         match consumer.poll(RECORDS_PER_POLL_MAX, POLL_TIMEOUT).await? {
             Some(ShareEvent::Records(records)) => {
                 let places = places_of(&records);
-                if let Some(place) = places.iter().find(|place| forbidden.contains(place)) {
-                    let details = format!("{place:?} was delivered after its acceptance");
-                    world.violate_data(Invariant::ShareAcceptance, details);
-                }
                 lock(history).delivered.extend(&places);
                 if chance(10) {
                     consumer.acknowledge(records.deliveries(), AcknowledgeType::Release);

@@ -7,15 +7,17 @@ use std::sync::Arc;
 
 use tokio::time::sleep;
 
-use crate::client::{ClientError, CommittedOffset, Event, GroupMetadata, NewRecord, Producer};
+use crate::client::{
+    ClientError, CommittedOffset, Consumer, Event, GroupMetadata, NewRecord, Producer,
+};
 use crate::sim::report::Invariant;
 use crate::sim::servers::plan::{chance, millis};
-use crate::sim::servers::world::{Phase, World, retry};
+use crate::sim::servers::world::{Phase, World, connect, retry};
 use crate::types::{Offset, TopicPartition};
 
 use super::{
-    Keys, POLL_TIMEOUT, connect_reader, consumer_from_start, keys_of, on_own_machine,
-    partitions_of, read_all,
+    Keys, POLL_TIMEOUT, connect_reader, consumer_from_start, has_caught_up, keys_of,
+    on_own_machine, partitions_of, read_all,
 };
 
 pub const TOPIC: &str = "payments";
@@ -126,7 +128,8 @@ async fn follow(world: Arc<World>, partitions: Vec<TopicPartition>) -> Keys {
     let client = connect_reader(&world).await;
     let mut consumer = retry("assign", || consumer_from_start(&client, &partitions)).await;
     let mut consumed = Keys::new();
-    while !world.has_reached(Phase::End) {
+    let mut ends = None;
+    while !has_caught_up(&world, &consumer, &partitions, &mut ends).await {
         match consumer.poll(POLL_TIMEOUT).await {
             Ok(Some(Event::Records(fetched))) => {
                 for (offset, key) in keys_of(&fetched) {
@@ -175,8 +178,8 @@ fn check(world: &World, outcomes: &BTreeMap<i64, Outcome>, stored: &Keys, consum
 async fn check_offset(world: &World, tp: &TopicPartition, last: &str) {
     let mut config = world.plan.client_config();
     config.consumer.group_id = Some(GROUP.to_owned());
-    let client = crate::sim::servers::world::connect(config).await;
-    let consumer = crate::client::Consumer::new(&client);
+    let client = connect(config).await;
+    let consumer = Consumer::new(&client);
     let offsets = retry("fetch the offset", || consumer.committed(std::slice::from_ref(tp))).await;
     let found = offsets.get(tp).map(|committed| committed.offset.to_string());
     if found.as_deref() != Some(last) {
