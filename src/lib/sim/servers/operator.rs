@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::client::{Admin, AlterConfig, AlterOp, ClientError, ConfigResource, NewTopic, Topics};
+use crate::client::{
+    Admin, AlterConfig, AlterOp, ClientError, ConfigResource, ErrorCode, NewTopic, Topics,
+};
 use crate::sim::report::Invariant;
 use crate::types::{BrokerId, TopicId, TopicName};
 
@@ -15,8 +17,7 @@ use super::world::{Phase, World, retry};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    CreateTopic,
-    DeleteTopic,
+    CreateOrDeleteTopic,
     AlterConfig,
     Reassign,
     ChangeVoters,
@@ -26,9 +27,9 @@ pub enum Operation {
 
 impl Operation {
     pub const ALL: &[Operation] = &[
-        Operation::CreateTopic,
-        Operation::CreateTopic,
-        Operation::DeleteTopic,
+        Operation::CreateOrDeleteTopic,
+        Operation::CreateOrDeleteTopic,
+        Operation::CreateOrDeleteTopic,
         Operation::AlterConfig,
         Operation::Reassign,
         Operation::ChangeVoters,
@@ -86,8 +87,7 @@ pub async fn operate(world: Arc<World>) {
 impl Operator {
     async fn perform(&mut self, operation: Operation) -> Result<(), ClientError> {
         match operation {
-            Operation::CreateTopic => self.create_topic().await,
-            Operation::DeleteTopic => self.delete_topic().await,
+            Operation::CreateOrDeleteTopic => self.create_or_delete_topic().await,
             Operation::AlterConfig => self.alter_config().await,
             Operation::Reassign => self.reassign().await,
             Operation::ChangeVoters => self.change_voters().await,
@@ -96,8 +96,21 @@ impl Operator {
         }
     }
 
-    async fn create_topic(&mut self) -> Result<(), ClientError> {
-        let name = scratch_topic();
+    /// Uses few names, so that each is deleted and created again many times.
+    async fn create_or_delete_topic(&mut self) -> Result<(), ClientError> {
+        let name = TopicName::new(&format!("scratch-{}", number(0..=2))).expect("a valid name");
+        if self.created.contains_key(&name) {
+            return self.delete_topic(name).await;
+        }
+        let created = self.create_topic(name.clone()).await;
+        if created.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TopicAlreadyExists))
+        {
+            return self.delete_topic(name).await;
+        }
+        created
+    }
+
+    async fn create_topic(&mut self, name: TopicName) -> Result<(), ClientError> {
         let topic = NewTopic {
             name: name.to_string(),
             partitions: Some(choose(&[1, 2])),
@@ -109,8 +122,7 @@ impl Operator {
         Ok(())
     }
 
-    async fn delete_topic(&mut self) -> Result<(), ClientError> {
-        let name = scratch_topic();
+    async fn delete_topic(&mut self, name: TopicName) -> Result<(), ClientError> {
         let id = self.created.remove(&name).flatten();
         let started = Instant::now();
         let results = self.admin.delete_topics(std::slice::from_ref(&name)).await;
@@ -185,8 +197,4 @@ impl Operator {
     fn shuffled_brokers(&self) -> Vec<BrokerId> {
         shuffled(self.world.plan.nodes().into_iter().map(id_of).collect())
     }
-}
-
-fn scratch_topic() -> TopicName {
-    TopicName::new(&format!("scratch-{}", number(0..=2))).expect("a valid name")
 }
