@@ -57,7 +57,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("toolkit", &["types", "os", "config", "schema", "client"]),
-    ("http", &["os", "client"]),
+    ("http", &["host", "os", "client"]),
     ("registry", &["types", "os", "config", "schema", "client", "http"]),
     ("cluster", &["types", "os", "wire", "config", "fault", "log", "client", "broker"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),

@@ -45,7 +45,7 @@ pub struct Sender<T>(mpsc::Sender<T>, Wakeup);
 pub struct BoundedSender<T>(mpsc::SyncSender<T>, Wakeup);
 
 /// The receiving end of a queue.
-pub struct Receiver<T>(mpsc::Receiver<T>, #[cfg_attr(not(test), expect(dead_code))] Wakeup);
+pub struct Receiver<T>(mpsc::Receiver<T>, Wakeup);
 
 /// Creates a queue without a bound.
 pub fn queue<T>() -> (Sender<T>, Receiver<T>) {

@@ -135,7 +135,9 @@ pub fn set_user_timeout(socket: &impl Socket, timeout_ms: u32) -> nix::Result<()
 /// Makes the kernel discard unsent data when the socket is closed, instead of delivering it late.
 pub fn reset_on_close(socket: &impl Socket) -> nix::Result<()> {
     match socket.descriptor() {
-        Descriptor::Real(fd) => setsockopt(&fd, sockopt::Linger, &linger { l_onoff: 1, l_linger: 0 }),
+        Descriptor::Real(fd) => {
+            setsockopt(&fd, sockopt::Linger, &linger { l_onoff: 1, l_linger: 0 })
+        }
         #[cfg(test)]
         Descriptor::Simulated(endpoint) => {
             endpoint.reset_on_close();

@@ -13,7 +13,6 @@ use crate::host::simulated::probes::{self, Branch, PlantedBug};
 use crate::host::simulated::{self, network};
 use crate::host::{self, JoinSet};
 use crate::os::{disk_space, sys};
-use crate::partition::planted::{self, DriverBug};
 use crate::sim::report::{Invariant, Violation};
 
 use super::plan::{Plan, millis};
@@ -40,22 +39,15 @@ pub struct Outcome {
     pub kept_all_data: bool,
 }
 
-/// A bug that a run puts into all nodes.
-#[derive(Clone, Copy, Debug)]
-pub enum Bug {
-    Broker(PlantedBug),
-    Partition(DriverBug),
-}
-
 /// Runs the plan that the low 32 bits of `seed` draw. The high bits vary only how it plays out.
-pub fn run(seed: u64, bug: Option<Bug>) -> Outcome {
+pub fn run(seed: u64, bug: Option<PlantedBug>) -> Outcome {
     simulate(seed, bug, Plan::draw, phases)
 }
 
 /// Runs `script` until it returns or an invariant is violated.
 pub fn simulate<F: Future<Output = ()> + Send + 'static>(
     seed: u64,
-    bug: Option<Bug>,
+    bug: Option<PlantedBug>,
     plan: fn() -> Plan,
     script: fn(Arc<World>) -> F,
 ) -> Outcome {
@@ -66,10 +58,8 @@ pub fn simulate<F: Future<Output = ()> + Send + 'static>(
     let path = dir.path().to_owned();
     let main = move || async move {
         let _log = log::capture(level.unwrap_or(Level::INFO));
-        match bug {
-            Some(Bug::Broker(bug)) => bug.plant(),
-            Some(Bug::Partition(bug)) => planted::plant(Some(bug)),
-            None => (),
+        if let Some(bug) = bug {
+            bug.plant();
         }
         let world = Arc::new(World::new(plan(), path));
         world.plan.log();

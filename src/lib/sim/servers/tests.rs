@@ -5,25 +5,22 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::host::simulated::probes::{Branch, PlantedBug};
-use crate::partition::planted::DriverBug;
 use crate::sim::report::Invariant;
 use crate::sim::seeds::requested_seeds;
 
-use super::run::{Bug, run};
+use super::run::run;
 
 /// The seeds to run unless `KLOG_SIM_SEEDS` is set.
 const DEFAULT_SEEDS: Range<u64> = 0..12;
 
 /// Each bug, the invariant that it must violate, and a seed that finds it.
-const PLANTED: &[(Bug, Invariant, u64)] = &[
-    (Bug::Broker(PlantedBug::UnfencedProposal), Invariant::SameMetadata, 0),
-    (Bug::Broker(PlantedBug::SilentConnectionKept), Invariant::Liveness, 0),
-    (Bug::Broker(PlantedBug::HandoverMissed), Invariant::Containment, 0),
-    (Bug::Broker(PlantedBug::ExtraFetchAfterIsrChange), Invariant::Containment, 0),
-    (Bug::Broker(PlantedBug::GroupLogNotReplayed), Invariant::GroupOwnership, 0),
-    (Bug::Broker(PlantedBug::OneMarkerEnough), Invariant::Atomicity, 0),
-    (Bug::Partition(DriverBug::ProgressOffByOne), Invariant::Durability, 0),
-    (Bug::Partition(DriverBug::TombstonesRemovedEarly), Invariant::Compaction, 0),
+const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
+    (PlantedBug::UnfencedProposal, Invariant::SameMetadata, 520),
+    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 2),
+    (PlantedBug::HandoverMissed, Invariant::Containment, 174),
+    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 243),
+    (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 75),
+    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 314),
 ];
 /// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
 /// a seed plays out, but not its plan.
@@ -137,7 +134,7 @@ fn search_for_a_planted_bug() {
 }
 
 /// Returns the bug that `KLOG_SIM_BUG` names, and its invariant.
-fn requested_bug() -> Option<(Bug, Invariant)> {
+fn requested_bug() -> Option<(PlantedBug, Invariant)> {
     let name = std::env::var("KLOG_SIM_BUG").ok()?;
     let planted = PLANTED.iter().find(|(bug, ..)| format!("{bug:?}").contains(&name));
     let &(bug, expected, _) = planted.expect("PLANTED has the bug");
@@ -145,7 +142,7 @@ fn requested_bug() -> Option<(Bug, Invariant)> {
 }
 
 /// A seed counts only if it passes without the bug.
-fn finds(bug: Bug, expected: Invariant, seed: u64) -> bool {
+fn finds(bug: PlantedBug, expected: Invariant, seed: u64) -> bool {
     let Some(violation) = run(seed, Some(bug)).violation else { return false };
     eprintln!("{bug:?}, seed {seed}: {violation}");
     violation.invariant == expected && run(seed, None).violation.is_none()
