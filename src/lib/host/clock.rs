@@ -26,3 +26,12 @@ pub fn system_time() -> SystemTime {
     }
     SystemTime::now()
 }
+
+/// Converts an instant to the type that tokio's timers take.
+#[inline]
+pub fn to_deadline(instant: Instant) -> tokio::time::Instant {
+    #[cfg(test)]
+    return instant;
+    #[cfg(not(test))]
+    return instant.into();
+}

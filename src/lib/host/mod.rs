@@ -14,7 +14,7 @@ pub mod simulated;
 mod task;
 pub mod thread;
 
-pub use clock::{Instant, system_time, to_instant};
+pub use clock::{Instant, system_time, to_deadline, to_instant};
 pub(crate) use task::select;
 pub use task::{JoinSet, cores_count, long_computation, spawn, spawn_blocking};
 

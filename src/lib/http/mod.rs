@@ -127,7 +127,7 @@ async fn serve_connection(
 ) {
     // The connection also works without these options.
     let _ = stream.set_nodelay(true);
-    let _ = crate::os::sys::set_unacknowledged_timeout(&stream, WRITE_TIMEOUT_MS);
+    let _ = crate::os::socket::set_user_timeout(&stream, WRITE_TIMEOUT_MS);
     let stream: Box<dyn Transport> = match tls {
         None => Box::new(stream),
         Some(tls) => match timeout(limits.head_timeout, tls.0.accept(stream)).await {

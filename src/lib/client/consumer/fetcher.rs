@@ -136,7 +136,7 @@ impl Fetcher {
                         self.on_task_result(result);
                     }
                 }
-                () = tokio::time::sleep_until(wake_at.into()) => (),
+                () = tokio::time::sleep_until(host::to_deadline(wake_at)) => (),
             }
         }
     }

@@ -459,8 +459,11 @@ impl Consumer {
             // missed. A long wait is split up, so that a waiting caller does not exceed
             // `max.poll.interval.ms`.
             let wake_at = until.min(Instant::now() + self.shared.config.poll_interval_max / 2);
-            let woken =
-                tokio::time::timeout_at(wake_at.into(), self.shared.wake_caller.notified()).await;
+            let woken = tokio::time::timeout_at(
+                host::to_deadline(wake_at),
+                self.shared.wake_caller.notified(),
+            )
+            .await;
             if woken.is_err() {
                 self.shared.on_poll();
                 if Instant::now() >= until {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::host::Instant;
+use crate::host::{self, Instant};
 
 /// The number of consecutive fast rounds that are allowed. A member needs three or four to join a
 /// group.
@@ -34,7 +34,7 @@ impl RateLimiter {
     /// Ends a round and waits for the next one.
     pub(super) async fn wait(&mut self) {
         if let Some(due) = self.next(Instant::now(), ROUND_MIN) {
-            tokio::time::sleep_until(due.into()).await;
+            tokio::time::sleep_until(host::to_deadline(due)).await;
         }
     }
 }

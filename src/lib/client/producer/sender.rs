@@ -256,7 +256,7 @@ impl Sender {
                         self.on_task_result(result);
                     }
                 }
-                () = tokio::time::sleep_until(wake_at.into()) => (),
+                () = tokio::time::sleep_until(host::to_deadline(wake_at)) => (),
             }
         }
     }
@@ -889,7 +889,7 @@ impl Sender {
 /// Unlike Tokio's timer, does not round a deadline that has just passed up to the next millisecond.
 async fn wait_until(deadline: Instant) {
     if deadline > Instant::now() {
-        tokio::time::sleep_until(deadline.into()).await;
+        tokio::time::sleep_until(host::to_deadline(deadline)).await;
     }
 }
 
