@@ -58,6 +58,13 @@ pub struct ConsumerFetch {
     pub fetching_since: WallMs,
 }
 
+impl ConsumerFetch {
+    /// Returns whether the fetch arrived after `time`, or may still have been delayed then.
+    pub(super) fn lasts_until(&self, time: WallMs) -> bool {
+        i128::from(time.0 - self.received_at.0) <= self.max_wait.as_millis().cast_signed()
+    }
+}
+
 /// When a group member got its assignments.
 #[derive(Clone, Debug)]
 #[non_exhaustive]

@@ -1,8 +1,9 @@
 //! Checks that every member of a group has a position in each of its partitions, so that the group
 //! cannot miss a later record.
 //!
-//! The evidence is a Fetch request that arrived after the member's last assignment. Fetch names no
-//! group, so it is matched by client id and host. If it could be another consumer's, it is none.
+//! The evidence is a Fetch request that arrived after the member's last assignment, had not expired
+//! when the wait began, and whose connection is open. Fetch names no group, so it is matched by
+//! client id and host. If it could be another consumer's, it is none.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,7 +27,8 @@ pub struct PositionCheck {
     topics: Vec<TopicName>,
     /// The last description of the group, and when it was first seen.
     seen: Option<(GroupInfo, WallMs)>,
-    partitions_count: usize,
+    started_at: WallMs,
+    partitions: Vec<TopicPartition>,
 }
 
 /// The member that each partition is assigned to.
@@ -35,19 +37,22 @@ type Owners<'a> = BTreeMap<&'a TopicPartition, &'a GroupMember>;
 impl PositionCheck {
     /// Prepares to check `topics`, or all topics of the group if there are none.
     pub fn new(home: Home, topics: Vec<TopicName>) -> PositionCheck {
-        PositionCheck { home, topics, seen: None, partitions_count: 0 }
+        let started_at = SystemTime::now().into();
+        PositionCheck { home, topics, seen: None, started_at, partitions: Vec::new() }
     }
 
-    /// Returns the number of partitions in the last check.
-    pub fn partitions_count(&self) -> usize {
-        self.partitions_count
+    /// Returns the partitions in the last check.
+    pub fn partitions(&self) -> &[TopicPartition] {
+        &self.partitions
     }
 
-    /// Describes what keeps `group`, which was just described, from being ready.
+    /// Describes what keeps `group`, which was just described, from being ready. `matched` has the
+    /// topics that match the patterns of its members.
     pub async fn run(
         &mut self,
         client: &Client,
         group: &GroupInfo,
+        matched: &[TopicName],
     ) -> Result<Vec<String>, ClientError> {
         if group.state != STABLE {
             self.seen = None;
@@ -67,8 +72,8 @@ impl PositionCheck {
                 .filter(|tp| self.topics.is_empty() || self.topics.contains(&tp.topic));
             owners.extend(checked.map(|tp| (tp, member)));
         }
-        self.partitions_count = owners.len();
-        let mut missing = self.unassigned(client, group, &owners).await?;
+        self.partitions = owners.keys().map(|tp| (*tp).clone()).collect();
+        let mut missing = self.unassigned(client, group, matched, &owners).await?;
         if !missing.is_empty() {
             return Ok(missing);
         }
@@ -90,12 +95,14 @@ impl PositionCheck {
         &self,
         client: &Client,
         group: &GroupInfo,
+        matched: &[TopicName],
         owners: &Owners<'_>,
     ) -> Result<Vec<String>, ClientError> {
         let mut topics: BTreeSet<TopicName> = self.topics.iter().cloned().collect();
         if topics.is_empty() {
             let subscribed = group.members.iter().flat_map(|member| &member.topics);
             topics.extend(subscribed.filter_map(|topic| TopicName::new(topic).ok()));
+            topics.extend(matched.iter().cloned());
             topics.extend(owners.keys().map(|tp| tp.topic.clone()));
         }
         if topics.is_empty() {
@@ -149,6 +156,9 @@ impl PositionCheck {
                     if fetch.has_failed || fetch.fetch_offset < start.get() =>
                 {
                     format!("client '{client_id}' cannot read at offset {}", fetch.fetch_offset)
+                }
+                Attribution::Member(fetch) if !fetch.lasts_until(self.started_at) => {
+                    format!("client '{client_id}' has stopped fetching it")
                 }
                 Attribution::Member(_) => continue,
             };

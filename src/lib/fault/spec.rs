@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::layouts::{GROUP, LAYOUTS, PARTITION, TOPIC, TXN, layout_of};
 use super::{LAUNCHER_CLIENT_ID, Target};
+use crate::types::TopicName;
 use crate::wire::api::Api;
 use crate::wire::error::ErrorCode;
 
@@ -142,6 +143,13 @@ impl FaultSpec {
             skip: self.skip.unwrap_or(0),
             is_after_write: self.after_write || claims_write,
         })
+    }
+
+    /// Rejects a name that no topic can have. It is not part of [`Self::parse`], because a stored
+    /// fault of an earlier release may have one.
+    pub fn check_topic(&self) -> Result<(), String> {
+        let Some(topic) = &self.topic else { return Ok(()) };
+        TopicName::new(topic).map(drop).map_err(|error| format!("invalid topic '{topic}': {error}"))
     }
 
     /// Validates only the fields that select requests. Rejects a filter that no request can match.

@@ -10,6 +10,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use crate::support::consume_process::ConsumeProcess;
+use crate::support::member::Member;
 use crate::support::raw::RawConnection;
 use crate::support::sandbox::Sandbox;
 use crate::support::txn::{self, TOPIC};
@@ -152,6 +153,30 @@ fn keep_topics_leaves_no_consumer_below_the_start_offset() {
     // A consumer without a group that no longer fetches may have finished.
     let stderr = sandbox.cluster(KEEP_TOPICS).assert_success().stderr;
     assert!(stderr.contains("client 'by hand' stopped fetching at offset 3 of 4"), "{stderr}");
+}
+
+#[test]
+fn keep_topics_names_a_member_that_may_have_seeked_back() {
+    let sandbox = start(1, "topics: {orders: {partitions: 1}}");
+    sandbox.produce("orders", "a\nb\nc\n");
+    stdout(&sandbox, "group reset billing -t orders --to 1 -y");
+    let mut member = Member::join(connections(&sandbox).remove(0), "billing", &[TOPIC]);
+    member.sync(&[(TOPIC, 0)]);
+    let mut conn = connections(&sandbox).remove(0);
+    let unconfirmed = || {
+        let output = sandbox.cluster(&format!("{KEEP_TOPICS} --timeout 100ms --json"));
+        output.assert_success().json()["unconfirmed"].clone()
+    };
+
+    fetch_from(&mut conn, 3, 0);
+    let named = "client 'by hand' of group 'billing' is not fetching orders-0 and has committed \
+                 offset 1 of 3";
+    assert_eq!(unconfirmed(), json!([named]));
+
+    // A member that is fetching at the end needs no commit.
+    sandbox.produce("orders", "d\n");
+    fetch_from(&mut conn, 4, 600_000);
+    assert_eq!(unconfirmed(), json!([]));
 }
 
 #[test]

@@ -320,6 +320,7 @@ fn invalid_faults_are_usage_errors() {
         ("--api commit --disconnect", "did you mean OffsetCommit?"),
         ("--api Raft --disconnect", "unknown API"),
         ("--error NOT_ENOUGH_REPLICA", "did you mean NOT_ENOUGH_REPLICAS?"),
+        ("-t a,b --disconnect", "invalid topic 'a,b'"),
         ("--error NONE", "not an error"),
         ("--error 999", "unknown error code"),
         ("--api Fetch", "exactly one action"),

@@ -6,8 +6,10 @@ use std::process::{Child, Stdio};
 use klog::wire::api::k01_fetch::{
     FetchRequest, RequestForgottenTopicsData, RequestPartition, RequestTopic,
 };
+use nix::sys::signal::Signal;
 
 use crate::support::Node;
+use crate::support::consume_process::ConsumeProcess;
 use crate::support::member::Member;
 use crate::support::raw::RawConnection;
 use crate::support::sandbox::{CommandOutput, Sandbox};
@@ -113,6 +115,50 @@ fn ready_needs_a_valid_fetch_of_each_partition_since_the_assignment() {
     let delayed = FetchRequest { session_id, session_epoch: 2, min_bytes: 1, ..fetch(&[1], 0) };
     conn.send(11, &delayed).unwrap();
     sandbox.run("group wait g --ready").assert_success();
+}
+
+#[test]
+fn ready_needs_a_consumer_that_is_still_fetching() {
+    let sandbox = start();
+    let _member = join(&sandbox, "g");
+    let mut conn = connect(&sandbox);
+    conn.call(11, &FetchRequest { max_wait_ms: 0, ..fetch(&[0, 1], 0) });
+    assert_missing(&sandbox, &["t-0: client 'by hand' has stopped fetching it"]);
+
+    conn.send(11, &FetchRequest { min_bytes: 1, ..fetch(&[0, 1], 0) }).unwrap();
+    let stderr = sandbox.run("group wait g --ready").assert_success().stderr;
+    assert!(stderr.contains("is ready in 2 partitions of 't'"), "{stderr}");
+
+    // The member stays in the group, and the node still delays its fetch.
+    drop(conn);
+    assert_missing(&sandbox, &[NOT_FETCHED]);
+}
+
+#[test]
+fn waits_cover_a_topic_that_matches_a_pattern_before_it_is_assigned() {
+    let sandbox = start();
+    let words = "consume -r t.* -g g -X group.protocol=consumer";
+    let consumer = ConsumeProcess::spawn(&mut sandbox.command(&Vec::from_iter(words.split(' '))));
+    sandbox.run("group wait g --ready").assert_success();
+    consumer.signal(Signal::SIGSTOP);
+
+    sandbox.run("topic create other t2 -p 1").assert_success();
+    sandbox.produce("other", "a\n");
+    sandbox.produce("t2", "a\n");
+    sandbox.run("group wait g --ready --timeout 0s").assert_failure(1, &["group 'g'"]);
+    let output = sandbox.run("group wait g --timeout 0s").assert_failure(1, &["t2-0"]);
+    assert!(!output.stderr.contains("other-0"), "{output:?}");
+}
+
+#[test]
+fn wait_for_a_group_without_members_names_what_it_checked() {
+    let sandbox = start();
+    let output = sandbox.run("group wait idle -q --json").assert_success();
+    assert_eq!(output.json()["topics"], serde_json::json!(["t"]));
+    for words in ["has no members", "only 't'", "with -t"] {
+        assert!(output.stderr.contains(words), "{output:?}");
+    }
+    assert_eq!(sandbox.run("group wait idle -q -t t").assert_success().stderr, "");
 }
 
 #[test]

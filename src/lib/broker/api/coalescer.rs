@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use crate::broker::drivers::share::ShareConnection;
-use crate::broker::state::fetch_history::ConnectionFetches;
+use crate::broker::state::fetch_history::{CloseProbe, ConnectionFetches};
 use crate::broker::state::interceptor::AttachedTrace;
 use crate::broker::state::peers::ConnectionNumber;
 use crate::broker::storage::partition::Partition;
@@ -34,6 +34,8 @@ pub struct WriteCoalescer {
     pub trace: Option<AttachedTrace>,
     /// The client of this connection and what it has fetched, on a local cluster.
     pub fetches: Option<Arc<Mutex<ConnectionFetches>>>,
+    /// Lets the fetch history leave out this connection once it is closed.
+    pub close_probe: Option<CloseProbe>,
     /// The partitions that request faults fail in the request that is starting.
     pub injected: InjectedErrors,
     /// The partitions of a starting Produce request that fail once their batches are stored.

@@ -205,7 +205,8 @@ fn route(
     if coalescer.fetches.is_none()
         && let Some(history) = &cx.node.fetch_history
     {
-        coalescer.fetches = Some(history.add_client(cx.client_name()));
+        coalescer.fetches =
+            Some(history.add_client(cx.client_name(), coalescer.close_probe.clone()));
     }
 
     match Interception::of(cx, responder, &body) {

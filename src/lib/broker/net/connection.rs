@@ -170,6 +170,12 @@ async fn run(
     if let ConnectionKind::Internal { number, .. } = connection.kind {
         connection.coalescer.connection_number = number;
     }
+    if connection.cx.node.fetch_history.is_some() {
+        let socket = connection.transport.weak_socket();
+        let has_closed = move || socket.upgrade().is_none_or(|it| idle_timer::has_closed(&it));
+        connection.coalescer.close_probe = Some(Arc::new(has_closed));
+    }
+
     if let Err(Disconnect::OutOfMemory) = connection.run().await {
         connection.cx.node.partitions.notices().log_closed(CloseReason::OutOfMemory);
     }

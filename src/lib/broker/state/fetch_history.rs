@@ -21,6 +21,10 @@ const SERIES_GAP_MS: i64 = 1000;
 /// A partition that a connection no longer fetches is kept for this long.
 const RETENTION_MS: i64 = 600_000;
 
+/// Returns whether the client has closed a connection. Its task does not notice that at once while
+/// a fetch is delayed.
+pub type CloseProbe = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// The fetches and assignments of one node.
 pub struct FetchHistory {
     /// Each connection owns its entry, which therefore ends with it.
@@ -43,8 +47,9 @@ impl FetchHistory {
     }
 
     /// Adds a connection, until the returned value is dropped.
-    pub fn add_connection(&self) -> Arc<Mutex<ConnectionFetches>> {
-        let connection = Arc::default();
+    pub fn add_connection(&self, close_probe: Option<CloseProbe>) -> Arc<Mutex<ConnectionFetches>> {
+        let connection =
+            Arc::new(Mutex::new(ConnectionFetches { close_probe, ..Default::default() }));
         let mut connections = self.connections.locked();
         connections.retain(|connection| connection.strong_count() > 0);
         connections.push(Arc::downgrade(&connection));
@@ -52,8 +57,12 @@ impl FetchHistory {
     }
 
     /// Like [`FetchHistory::add_connection`], for a client that may never fetch.
-    pub fn add_client(&self, client: ClientName) -> Arc<Mutex<ConnectionFetches>> {
-        let connection = self.add_connection();
+    pub fn add_client(
+        &self,
+        client: ClientName,
+        close_probe: Option<CloseProbe>,
+    ) -> Arc<Mutex<ConnectionFetches>> {
+        let connection = self.add_connection(close_probe);
         connection.locked().last.client = client;
         connection
     }
@@ -97,7 +106,10 @@ impl FetchHistory {
         let open: Vec<_> = self.connections.locked().iter().filter_map(Weak::upgrade).collect();
         let mut connections = Vec::new();
         for connection in open {
-            connections.push(connection.locked().describe(image));
+            let connection = connection.locked();
+            if !connection.close_probe.as_ref().is_some_and(|has_closed| has_closed()) {
+                connections.push(connection.describe(image));
+            }
         }
 
         let assignments = self.assignments.locked();
@@ -145,6 +157,7 @@ pub enum FetchOutcome {
 /// name. They share the time of the last request, so that it costs nothing to update them.
 #[derive(Default)]
 pub struct ConnectionFetches {
+    close_probe: Option<CloseProbe>,
     last: FetchSummary,
     /// The end of the last pause that ended every series of fetches.
     resumed_at: WallMs,

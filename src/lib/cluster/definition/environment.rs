@@ -204,6 +204,7 @@ impl Environment {
         }
         for (index, fault) in self.faults.iter().enumerate() {
             fault.parse().map_err(|reason| format!("faults[{index}]: {reason}"))?;
+            fault.check_topic().map_err(|reason| format!("faults[{index}]: {reason}"))?;
         }
 
         let schema_files = self.schemas.iter().map(|schema| &schema.file);

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use regex::Regex;
+
 use crate::client::{Client, ClientError, Consumer, GroupInfo, GroupKind, Isolation, Topics};
 use crate::toolkit::Reporter;
 use crate::toolkit::format::text::count_of;
@@ -32,8 +34,8 @@ pub struct GroupWait {
     renewals_count: usize,
     /// The number of members at the last check.
     pub members: usize,
-    /// The number of partitions in the last check.
-    pub partitions: usize,
+    /// Whether the last check found that there are no members, and so no subscriptions.
+    pub has_no_members: bool,
 }
 
 /// Offsets of a partition are comparable while these stay the same.
@@ -58,8 +60,13 @@ impl GroupWait {
             obligations: BTreeMap::new(),
             renewals_count: 0,
             members: 0,
-            partitions: 0,
+            has_no_members: false,
         }
+    }
+
+    /// Returns the partitions whose offsets it has checked.
+    pub fn partitions(&self) -> Vec<TopicPartition> {
+        self.obligations.keys().cloned().collect()
     }
 
     /// Waits until the group exists and meets the conditions, until records are gone that it has
@@ -87,10 +94,14 @@ impl GroupWait {
         let client = consumer.client().clone();
         let group = GroupState::fetch(&client.admin(), &self.group).await?;
         self.members = group.info.members.len();
+        self.has_no_members = group.info.members_count() == Some(0);
 
         let mut shortfall = Shortfall::default();
         if self.wanted_members.is_none() || !self.named.is_empty() {
             self.add_topics(&group);
+            if self.named.is_empty() {
+                self.topics.extend(matched_topics(&client, &group.info).await?);
+            }
             if is_first && self.topics.is_empty() {
                 // The group may later subscribe to any topic. If this fails, the targets are taken
                 // then.
@@ -184,7 +195,6 @@ impl GroupWait {
     ) -> Result<Shortfall, ClientError> {
         let client = consumer.client().clone();
         let states = self.observe(&client, group).await?;
-        self.partitions = self.obligations.len();
         // This comes first, because the group may have committed other records at these offsets.
         let lost = self.find_truncated(&client, &states).await?;
         if !lost.is_empty() {
@@ -364,6 +374,25 @@ impl GroupWait {
         }
         Ok(())
     }
+}
+
+/// Returns the topics that match the patterns of the members (KIP-848), even if they are not
+/// assigned yet. The pattern of a classic member is known only to its client.
+pub async fn matched_topics(
+    client: &Client,
+    group: &GroupInfo,
+) -> Result<Vec<TopicName>, ClientError> {
+    let texts: BTreeSet<_> = group.members.iter().filter_map(|it| it.pattern.as_ref()).collect();
+    let patterns: Vec<_> =
+        texts.iter().filter_map(|text| Regex::new(&format!("^(?:{text})$")).ok()).collect();
+    if patterns.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let cluster = client.metadata(Topics::All).await?;
+    let names = cluster.topics.keys().filter(|name| !name.is_internal());
+    let matched = names.filter(|name| patterns.iter().any(|it| it.is_match(name.as_str())));
+    Ok(matched.cloned().collect())
 }
 
 /// Describes how a group differs from a stable one with `wanted` members, if it does.

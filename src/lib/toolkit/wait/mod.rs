@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::client::ClientError;
 use crate::toolkit::offsets::BEST_EFFORT_TIMEOUT;
 
-pub use group::{GroupWait, missing_members};
+pub use group::{GroupWait, matched_topics, missing_members};
 pub use topic::TopicWait;
 
 /// The pause between checks is a tenth of the time waited so far, within these limits.

@@ -194,6 +194,7 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         ..filter.into()
     };
     spec.parse().map_err(Failure::usage)?;
+    spec.check_topic().map_err(Failure::usage)?;
 
     let home = cluster.home(ctx)?;
     let fault = runtime()?.block_on(add_request_fault(&home, &spec))?.to_json();

@@ -67,6 +67,7 @@ fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let filter = FaultSpec::from(args.filter);
     filter.filter().map_err(Failure::usage)?;
+    filter.check_topic().map_err(Failure::usage)?;
     let home = args.cluster.home(ctx)?;
     let shutdown = Shutdown::install(out)?;
     runtime()?.block_on(async {

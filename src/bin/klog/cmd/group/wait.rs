@@ -1,10 +1,12 @@
 //! `klog group wait`.
 
+use std::collections::BTreeSet;
+
 use klog::client::{Client, ClientError};
 use klog::cluster::PositionCheck;
 use klog::toolkit::groups::GroupState;
-use klog::toolkit::wait::{GroupWait, Shortfall, missing_members, poll};
-use klog::types::TopicName;
+use klog::toolkit::wait::{GroupWait, Shortfall, matched_topics, missing_members, poll};
+use klog::types::{TopicName, TopicPartition};
 use serde::Serialize;
 
 use crate::args;
@@ -44,6 +46,20 @@ struct WaitResult<'a> {
     group: &'a str,
     members: usize,
     partitions: usize,
+    /// The topics that were checked.
+    topics: BTreeSet<String>,
+}
+
+impl<'a> WaitResult<'a> {
+    fn new(group: &'a str, members: usize, partitions: &[TopicPartition]) -> WaitResult<'a> {
+        let topics = partitions.iter().map(|tp| tp.topic.to_string()).collect();
+        WaitResult { group, members, partitions: partitions.len(), topics }
+    }
+
+    fn quoted_topics(&self) -> String {
+        let quoted: Vec<_> = self.topics.iter().map(|topic| format!("'{topic}'")).collect();
+        quoted.join(", ")
+    }
 }
 
 pub fn command() -> Subcommand {
@@ -85,10 +101,11 @@ fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
         ctx.out.print_json(&result)?;
     }
     let partitions = count_of(result.partitions as u64, "partition");
+    let topics = result.quoted_topics();
     ctx.out.info(match result.partitions {
         0 => format!("group '{}' has {}", args.group, count_of(result.members as u64, "member")),
-        _ if args.ready => format!("group '{}' is ready in {partitions}", args.group),
-        _ => format!("group '{}' has caught up in {partitions}", args.group),
+        _ if args.ready => format!("group '{}' is ready in {partitions} of {topics}", args.group),
+        _ => format!("group '{}' has caught up in {partitions} of {topics}", args.group),
     });
     Ok(())
 }
@@ -102,7 +119,17 @@ fn wait_until_caught_up<'a>(
     let session = Session::open_parallel(session_config(ctx)?)?;
     let shortfall = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
     args.timeout.check(&format!("group '{}'", args.group), shortfall)?;
-    Ok(WaitResult { group: &args.group, members: wait.members, partitions: wait.partitions })
+
+    let result = WaitResult::new(&args.group, wait.members, &wait.partitions());
+    if wait.has_no_members && args.topic.is_empty() && result.partitions > 0 {
+        ctx.out.warn(format!(
+            "group '{}' has no members, so its subscription is unknown and only {} could be \
+             checked; name the topics with -t",
+            args.group,
+            result.quoted_topics()
+        ));
+    }
+    Ok(result)
 }
 
 fn wait_until_ready<'a>(
@@ -135,7 +162,7 @@ fn wait_until_ready<'a>(
         check_ready(&session.client, &group, args.members, &mut positions).await.map(Shortfall::of)
     }))?;
     args.timeout.check(&format!("group '{}'", args.group), shortfall)?;
-    Ok(WaitResult { group: &args.group, members, partitions: positions.partitions_count() })
+    Ok(WaitResult::new(&args.group, members, positions.partitions()))
 }
 
 async fn check_ready(
@@ -150,5 +177,6 @@ async fn check_ready(
     if let Some(members) = missing_members(&group.info, wanted_members) {
         return Ok(vec![members]);
     }
-    positions.run(client, &group.info).await
+    let matched = matched_topics(client, &group.info).await?;
+    positions.run(client, &group.info, &matched).await
 }

@@ -98,7 +98,7 @@ impl IdleTimer {
 
 /// Returns whether the client has closed its write side or the connection is broken. There may
 /// still be unread data.
-fn has_closed(stream: &TcpStream) -> bool {
+pub(super) fn has_closed(stream: &TcpStream) -> bool {
     let mut sockets = [PollFd::new(stream, crate::os::sys::PEER_CLOSED)];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     // If `poll` fails, the idle timeout still applies.

@@ -77,6 +77,11 @@ impl Transport {
         Transport { socket, has_more: tls.is_some(), tls }
     }
 
+    /// Returns a handle that does not keep the socket open.
+    pub(super) fn weak_socket(&self) -> std::sync::Weak<TcpStream> {
+        Arc::downgrade(&self.socket)
+    }
+
     /// Performs the server side of a TLS handshake. A plaintext client gets no TLS alert, because
     /// it would read that as the length of a response.
     pub async fn secure(

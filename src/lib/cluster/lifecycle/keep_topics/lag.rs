@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 
+use crate::client::CommittedOffset;
 use crate::cluster::fetches::{ConsumerFetch, FetchReport};
 use crate::cluster::monitor::operator::Group;
 use crate::types::{OrderBy as _, TopicPartition, WallMs};
@@ -15,6 +16,9 @@ use crate::types::{OrderBy as _, TopicPartition, WallMs};
 const IDLE_MS_MAX: i64 = 1000;
 /// Ends the client id with which Kafka Streams reads a changelog. It seeks before each restoration.
 const RESTORE_CONSUMER_SUFFIX: &str = "-restore-consumer";
+
+/// The committed offsets of each group that has members.
+pub(super) type Commits = BTreeMap<String, BTreeMap<TopicPartition, CommittedOffset>>;
 
 /// A consumer that is not known to have fetched to the end.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +43,13 @@ enum Reason {
         offset: i64,
         end: i64,
     },
+    /// It owns the partition, has stopped fetching at the end, and has committed a lower offset.
+    /// Either it has seeked back, or its commit is only late.
+    CommittedBehind {
+        tp: TopicPartition,
+        offset: i64,
+        end: i64,
+    },
     /// It owns the partition and has not fetched it. It may have exited, if another client has the
     /// same id.
     NoFetch(TopicPartition),
@@ -57,7 +68,9 @@ impl LaggingConsumer {
     pub(super) fn response(&self) -> Response {
         match self.reason {
             Reason::Behind { .. } => Response::WaitThenFail,
-            Reason::NoFetch(_) | Reason::Rebalancing => Response::WaitBrieflyThenWarn,
+            Reason::CommittedBehind { .. } | Reason::NoFetch(_) | Reason::Rebalancing => {
+                Response::WaitBrieflyThenWarn
+            }
             Reason::Idle { .. } => Response::Warn,
         }
     }
@@ -76,6 +89,9 @@ impl fmt::Display for LaggingConsumer {
             Reason::Idle { tp, offset, end } => {
                 write!(f, " stopped fetching at offset {offset} of {end} in {tp}")
             }
+            Reason::CommittedBehind { tp, offset, end } => {
+                write!(f, " is not fetching {tp} and has committed offset {offset} of {end}")
+            }
             Reason::NoFetch(tp) => write!(f, " has not fetched from {tp}"),
             Reason::Rebalancing => write!(f, " is rebalancing"),
         }
@@ -86,7 +102,9 @@ impl fmt::Display for LaggingConsumer {
 pub(super) fn lagging_consumers(
     deleted: &BTreeMap<TopicPartition, Range<i64>>,
     groups: &[Group],
+    commits: &Commits,
     report: &FetchReport,
+    started_at: WallMs,
     now: WallMs,
 ) -> BTreeSet<LaggingConsumer> {
     let mut lagging = BTreeSet::new();
@@ -131,6 +149,11 @@ pub(super) fn lagging_consumers(
         let may_resume =
             !member_ids.contains(client_id) && !client_id.ends_with(RESTORE_CONSUMER_SUFFIX);
 
+        // A fetch that ended before the wait began says nothing about a later seek.
+        let fetching_count = fetches.iter().filter(|it| it.lasts_until(started_at)).count();
+        let committed = groups.iter().filter_map(|group| commits.get(group)?.get(tp));
+        let lowest_committed = committed.map(|it| it.offset.get()).min();
+
         let tp = tp.clone();
         let end = offsets.end;
         let reason = match (lowest, newest) {
@@ -139,7 +162,12 @@ pub(super) fn lagging_consumers(
                 Reason::Idle { tp, offset, end }
             }
             (_, None) => Reason::NoFetch(tp),
-            (_, Some(_)) => continue,
+            (_, Some(_)) => match lowest_committed {
+                Some(offset) if offset < end && fetching_count < groups.len() => {
+                    Reason::CommittedBehind { tp, offset, end }
+                }
+                Some(_) | None => continue,
+            },
         };
         lagging.insert(LaggingConsumer { client_id: client_id.to_owned(), groups, reason });
     }

@@ -23,7 +23,7 @@ use crate::cluster::monitor::operator::{Bound, Group, Offsets, Operator, Operato
 use crate::cluster::store::home::{SEEDING, io_error_at};
 use crate::cluster::{Cluster, ClusterError, Environment, State, Topic};
 use crate::types::{BrokerId, Clock as _, SystemClock, TopicName, TopicPartition};
-use lag::{Response, lagging_consumers};
+use lag::{Commits, Response, lagging_consumers};
 
 const SCHEMAS_TOPIC: &str = "_schemas";
 /// How long failed requests are retried. Leaders may still be moving after a fault.
@@ -174,15 +174,24 @@ impl Cluster {
         started: Instant,
         timeout: Duration,
     ) -> Result<BTreeSet<LaggingConsumer>, AttemptError> {
+        let clock = SystemClock::default();
+        let started_at = clock.wall();
         loop {
             let mut groups = Vec::new();
+            let mut commits = Commits::new();
             for node in &nodes.operators {
-                groups.extend(node.groups().await?);
+                for group in node.groups().await? {
+                    if !group.is_share && !group.members.is_empty() {
+                        commits.insert(group.id.clone(), node.committed_offsets(&group.id).await?);
+                    }
+                    groups.push(group);
+                }
             }
+
             let report = consumer_fetches(&self.home, &self.state, None).await;
             let report = report.map_err(AttemptError::Fatal)?;
             let lagging =
-                lagging_consumers(deleted, &groups, &report, SystemClock::default().wall());
+                lagging_consumers(deleted, &groups, &commits, &report, started_at, clock.wall());
 
             let limit = match lagging.iter().map(LaggingConsumer::response).max() {
                 None | Some(Response::Warn) => Duration::ZERO,

@@ -47,7 +47,9 @@ impl<'a> Recorder<'a> {
         };
         let is_incremental = matches!(fetch.context.kind, FetchKind::Incremental { .. });
 
-        let fetches = connection.fetches.get_or_insert_with(|| self.history.add_connection());
+        let fetches = connection
+            .fetches
+            .get_or_insert_with(|| self.history.add_connection(connection.close_probe.clone()));
         let mut fetches = fetches.locked();
         fetches.begin(summary, is_incremental.then_some(&self.forgotten));
         for ((topic, requested), result) in fetch.context.wanted.iter().zip(&attempt.results) {
