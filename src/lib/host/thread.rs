@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-/// A thread that was started by [`spawn`].
+/// A thread that was started by [`start`].
 #[derive(Debug)]
 pub struct Thread(Option<std::thread::JoinHandle<()>>);
 
 /// Starts a thread.
-pub fn spawn(name: &str, mut body: BoxFuture<'static, ()>) -> io::Result<Thread> {
+pub fn start(name: &str, mut body: BoxFuture<'static, ()>) -> io::Result<Thread> {
     #[cfg(test)]
     if super::simulated::is_running() {
         super::spawn(body);

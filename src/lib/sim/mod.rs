@@ -1,4 +1,4 @@
-//! Deterministic simulations of a cluster on one thread; see `README.md`. `servers` runs whole nodes.
+//! Deterministic simulations on one thread; see `README.md`. `servers` runs whole nodes.
 //!
 //! The other files form the simulation of the state machines. It runs the production partition
 //! driver, logs, Raft quorum, controller and coordinator state machines. A seed decides all

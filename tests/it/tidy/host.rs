@@ -24,13 +24,14 @@ const BANNED: &[(&str, &[&str])] = &[
     ("Rng::new", &[]),
     ("available_parallelism", &["client/producer/compressor.rs"]),
     ("SystemTime::now", &[]),
-    // Only for log lines, file names and the expiry of OAuth tokens.
+    // Only for log lines, file names, HTTP responses and the expiry of OAuth tokens.
     (
         "Timestamp::now",
         &[
             "broker/telemetry/notices.rs",
             "broker/drivers/quorum/quarantine.rs",
             "broker/drivers/quorum/recovery.rs",
+            "client/http/",
             "client/sasl/",
         ],
     ),

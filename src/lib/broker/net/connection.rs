@@ -43,6 +43,7 @@ use crate::broker::telemetry::notices::{CloseReason, Notices};
 use crate::client::peer::{FaultGate, UserTimeout};
 use crate::host;
 use crate::host::net::TcpStream;
+use crate::os::socket::has_peer_closed;
 use crate::types::{BrokerId, limits};
 
 use idle_timer::{ClientGone, IdleTimer};
@@ -171,6 +172,12 @@ async fn run(
     if let ConnectionKind::Internal { number, .. } = connection.kind {
         connection.coalescer.connection_number = number;
     }
+    if connection.cx.node.fetch_history.is_some() {
+        let socket = connection.transport.weak_socket();
+        let has_closed = move || socket.upgrade().is_none_or(|socket| has_peer_closed(&socket));
+        connection.coalescer.close_probe = Some(Arc::new(has_closed));
+    }
+
     if let Err(Disconnect::OutOfMemory) = connection.run().await {
         connection.cx.node.partitions.notices().log_closed(CloseReason::OutOfMemory);
     }

@@ -1,8 +1,8 @@
 //! Simulated machines, with their processes, clocks, disks and network, on one thread.
 //!
-//! [`run`] starts a thread with a tokio runtime whose clock is paused, so time passes only while all
-//! tasks wait. The state of a simulation is in that thread's local variables. Other unit tests are
-//! therefore not affected, and get real sockets, threads and clocks.
+//! [`run`] starts a thread with a tokio runtime whose clock is paused, so time passes only while
+//! all tasks wait. The state of a simulation is in that thread's local variables. Other unit tests
+//! are therefore not affected, and get real sockets, threads and clocks.
 
 mod machine;
 pub mod network;

@@ -26,6 +26,7 @@ mod operator;
 mod plan;
 mod run;
 mod scenarios;
+#[cfg(test)]
 mod tests;
 mod workloads;
 mod world;

@@ -116,8 +116,8 @@ impl World {
         self.may_have_lost_data.load(Ordering::Relaxed)
     }
 
-    /// Returns whether a client's call that began at `started`, and has just ended, may have left an
-    /// abandoned request in the network or in a node's socket.
+    /// Returns whether a client's call that began at `started`, and has just ended, may have left
+    /// an abandoned request in the network or in a node's socket.
     pub fn may_have_sent_twice(&self, started: Instant) -> bool {
         let elapsed = started.elapsed();
         let mut machines = self.plan.nodes().into_iter().chain(simulated::current_machine());

@@ -78,7 +78,10 @@ impl Obligation {
 
     /// Returns the last record that the group has yet to commit, if it is known.
     pub(super) fn awaited_record(&self, state: &PartitionState) -> Option<LastRecord> {
-        self.last_record.filter(|_| !self.is_met && !self.is_recreated(state))
+        if self.is_met || self.is_recreated(state) {
+            return None;
+        }
+        self.last_record
     }
 
     fn is_recreated(&self, state: &PartitionState) -> bool {

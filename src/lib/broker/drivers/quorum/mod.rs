@@ -341,7 +341,7 @@ pub fn start(
         // Nothing more can be committed, so the applier stops too.
         let _ = own.applier.send(applier::ApplierCommand::Stop);
     };
-    let driving = thread::spawn("klog-quorum", Box::pin(drive))?;
+    let driving = thread::start("klog-quorum", Box::pin(drive))?;
 
     let own = handle.clone();
     let watching = supervisor.clone();
@@ -349,7 +349,7 @@ pub fn start(
         let work = Applier::new(publisher, startup_index).run(applier);
         run_thread(&own, &watching, "the metadata applier", Box::pin(work)).await;
     };
-    let applying = thread::spawn("klog-applier", Box::pin(apply));
+    let applying = thread::start("klog-applier", Box::pin(apply));
     if applying.is_err() {
         handle.stop();
     }

@@ -24,9 +24,8 @@ use super::world::{World, retry};
 fn check<F: Future<Output = ()> + Send + 'static>(plan: fn() -> Plan, script: fn(Arc<World>) -> F) {
     for seed in 0..2 {
         let outcome = simulate(seed, None, plan, script);
-        if let Some(violation) = outcome.violation {
-            panic!("{}seed {seed}: {violation}", outcome.log);
-        }
+        let violation = outcome.violation.map(|violation| violation.to_string());
+        assert_eq!(violation, None, "seed {seed}:\n{}", outcome.log);
     }
 }
 

@@ -86,7 +86,8 @@ async fn produce(world: Arc<World>, producer_number: u64, history: Arc<Mutex<His
             }
             sleep(millis(1..=pause_ms_max)).await;
         }
-        // A producer that has lived through the faults must work again. Clients restart after a loss.
+        // A producer that has lived through the faults must work again. After a loss of data,
+        // clients restart instead.
         if world.has_reached(Phase::End) && !world.may_have_lost_data() {
             while let Err(error) = writer.send(&NewRecord::default()).await {
                 tracing::info!("cannot write after the recovery: {error}");
