@@ -25,12 +25,12 @@ pub struct Row {
     pub service: String,
     /// `started`, `replaced` or `skipped`.
     pub action: &'static str,
-    /// What runs in place of the service, and its planned address.
+    /// The service's replacement, and its planned address.
     pub target: Option<(Replacement, String)>,
     pub detail: String,
 }
 
-/// What klog runs in place of a service.
+/// The part of klog that replaces a service.
 #[derive(Clone, Copy)]
 pub enum Replacement {
     Node(BrokerId),

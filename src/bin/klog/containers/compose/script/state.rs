@@ -1,4 +1,4 @@
-//! What is known while a script is read: its variables, its results and the work spent on it.
+//! The state of reading a script: its variables, its results and the work spent on it.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub const SEPARATOR: &str = "\x1f";
 const WORK_MAX: usize = 16 << 20;
 pub const STEP_WORK: usize = 128;
 
-/// What a service's commands would do.
+/// The effects that a service's commands would have.
 #[derive(Default)]
 pub struct Script {
     /// The programs with their arguments, in order.
@@ -52,7 +52,7 @@ pub struct Reader<'a> {
     pub functions: Vec<(String, Rc<Vec<Step>>)>,
     /// Whether the last statement succeeded, if that is known.
     pub status: Option<bool>,
-    /// What the last statement printed.
+    /// The output of the last statement.
     pub output: String,
     pub jump: Option<Jump>,
     pub depth: usize,
