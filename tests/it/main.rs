@@ -6,6 +6,7 @@ mod cli;
 mod client;
 mod cluster;
 mod connecting;
+mod console;
 mod local;
 mod mirror;
 mod project;

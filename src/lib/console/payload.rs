@@ -77,6 +77,18 @@ pub fn inline(bytes: Option<&[u8]>) -> Value {
     shown
 }
 
+/// Like [`inline`], but shows text of several lines, such as a stack trace, with its line breaks
+/// and tabs.
+pub fn header_value(bytes: Option<&[u8]>) -> Value {
+    let mut shown = inline(bytes);
+    let text = bytes.and_then(|bytes| as_text(prefix(bytes, DETAIL_BYTES_MAX)));
+    if let Some(text) = text.filter(|text| text.lines().count() > 1) {
+        let line = |line: &str| Vec::from_iter(line.split('\t').map(visible)).join("\t");
+        shown["text"] = json!(Vec::from_iter(text.lines().map(line)).join("\n"));
+    }
+    shown
+}
+
 /// Presents a key or value as a block.
 pub fn detail(bytes: Option<&[u8]>, style: Style) -> Value {
     let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {

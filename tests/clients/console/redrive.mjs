@@ -11,6 +11,19 @@ export function deadLetter(topic, partition, n, error) {
 }
 
 export async function redriveChecks({ origin, prefix }) {
+  await check("the list shows a dead letter's error, and its page redrives only that record", async () => {
+    const [topic, dead] = ["refunds", "refunds-dlt"].map((name) => `${prefix}-${name}`);
+    klog(`topic create ${topic} ${dead} -p 1`);
+    produce(dead, [0, 1, 2].map((n) => deadLetter(topic, 0, n, "com.example.Timeout")));
+    await open(`${origin}/topics/${dead}`);
+    await shows("#rows .failure", /^Timeout Timeout Timeout$/);
+    await open(`${origin}/topics/${dead}/records/0/1`);
+    await follow("Redrive this record");
+    await submit("Send 1 record");
+    await shows("#toasts", /Sent 1 record/);
+    assert.deepEqual(consume(topic).map(({ key }) => key), ["k1"]);
+  });
+
   await check("a redrive sends what its preview counted, and each record once", async () => {
     const [topic, dead, other] = ["orders", "orders-dlt", "parked"].map((name) => `${prefix}-${name}`);
     const letter = (n) => deadLetter(topic, n % 2, n, n < 4 ? "Timeout" : "<b>Invalid</b>");

@@ -3,6 +3,7 @@
 mod acls;
 mod cluster;
 mod configs;
+mod dead_letter;
 mod groups;
 mod produce;
 mod record;

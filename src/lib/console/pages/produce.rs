@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::topic_schemas::TopicSchemas;
-use super::{blocking, record, topic_schemas, topics};
+use super::{blocking, dead_letter, record, topic_schemas, topics};
 use crate::client::{Header, NewRecord, Producer};
 use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
@@ -19,6 +19,7 @@ use crate::console::scan::formats::Formats;
 use crate::registry::serdes::{RecordPart, Serializer};
 use crate::schema::Scalars;
 use crate::toolkit::format::record::RecordView;
+use crate::toolkit::redrive::is_error_header;
 use crate::types::PartitionIndex;
 
 type Nullable = Option<Vec<u8>>;
@@ -44,7 +45,9 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
             "warnings": Vec::from_iter(warning),
         })
     };
-    context["command"] = json!(request.command("produce").arg(&topic.name));
+    let target = context["original_topic"].as_str().unwrap_or(topic.name.as_str()).to_owned();
+    context["command"] = json!(request.command("produce").arg(&target));
+    context["target"] = json!(target);
     context["has_registry"] = json!(request.console.config.registry.is_some());
     render::page(request, "produce", context)
 }
@@ -92,12 +95,25 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
         })
     };
 
+    // As in a redrive, a dead letter returns to its topic without the error headers.
+    let original_topic = dead_letter::original_topic(stored.headers);
+    let mut warnings = Vec::new();
+    if original_topic.is_some() && stored.key.is_none() && stored.value.is_none() {
+        warnings.push("This dead letter has only headers. Redrive it to send the original record.");
+    }
     let headers: Vec<_> = stored
         .headers
         .iter()
+        .filter(|header| original_topic.is_none() || !is_error_header(header.name))
         .map(|header| [Some(header.name), header.value].map(editable))
         .collect();
-    Ok(json!({ "key": field(0, stored.key), "value": field(1, stored.value), "headers": headers }))
+    Ok(json!({
+        "key": field(0, stored.key),
+        "value": field(1, stored.value),
+        "headers": headers,
+        "original_topic": original_topic.as_ref().map(|topic| topic.as_str()),
+        "warnings": warnings,
+    }))
 }
 
 /// Detects whether a decoded field was edited. Encoding it again could reorder maps or drop unknown

@@ -3,7 +3,7 @@
 use axum::response::Response;
 use serde_json::json;
 
-use super::blocking;
+use super::{blocking, dead_letter};
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::scan::decode::{Decoder, OwnedRecord};
@@ -54,16 +54,20 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             .arg(stored.topic)
             .flag("-p", &stored.partition.to_string());
         let command = command.flag("-o", &stored.offset.to_string()).flag("-c", "1");
-        let listed = headers
-            .iter()
-            .take(HEADERS_MAX)
-            .map(|header| [Some(header.name), header.value].map(payload::inline));
+        let listed = headers.iter().take(HEADERS_MAX).map(|header| {
+            [payload::inline(Some(header.name)), payload::header_value(header.value)]
+        });
+        let redrive_query = dead_letter::original_topic(&headers).map(|_| {
+            let end = stored.offset.saturating_add(1);
+            format!("partition={}&from={}&to={end}&preview=on", stored.partition, stored.offset)
+        });
         let context = json!({
             "command": formats.add_flags(request, command),
             "formats": request.query(FORMAT_PARAMS),
             "parts": [("key", &parts[0]), ("value", &parts[1])],
             "headers": Vec::from_iter(listed),
             "headers_count": headers.len(),
+            "redrive_query": redrive_query,
             "time": utc_time(stored.timestamp),
             "timestamp_type": stored.batch.timestamp_type(),
             "epoch": stored.batch.leader_epoch,

@@ -8,6 +8,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
+use super::dead_letter::ErrorPreview;
 use super::topics;
 use crate::console::error::{PageError, Result};
 use crate::console::payload::{Preview, Style};
@@ -156,6 +157,7 @@ struct Row {
     key: Preview,
     value: Preview,
     is_projected: bool,
+    error: Option<ErrorPreview>,
 }
 
 impl Row {
@@ -169,6 +171,7 @@ impl Row {
             key: Preview::of(view.key),
             value,
             is_projected: jq_results.is_some(),
+            error: ErrorPreview::of(view.headers),
         }
     }
 
@@ -181,6 +184,7 @@ impl Row {
             "key": self.key.json(key_style),
             "value": self.value.json(if self.is_projected { Style::Detect } else { value_style }),
             "is_projected": self.is_projected,
+            "error": self.error.as_ref().map(ErrorPreview::json),
         })
     }
 }

@@ -1,0 +1,69 @@
+//! The pages of a dead-letter topic.
+
+use serde_json::json;
+
+use crate::support::Node;
+use crate::support::cli::ok;
+use crate::support::console::Console;
+
+/// Creates `orders`, and `dlt` with a plain record at offset 0 and a dead letter for each origin.
+fn node_with_dead_letters(origins: &[&str]) -> Node {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "orders", "dlt"], b"");
+    ok(&node, &["produce", "dlt"], b"plain\n");
+    for origin in origins {
+        let headers = [
+            ("trace", "t1"),
+            ("__connect.errors.topic", origin),
+            ("__connect.errors.exception.class.name", "com.example.BadOrder"),
+            ("__connect.errors.exception.stacktrace", "BadOrder: <b>\r\n\tat Shop.buy\u{202e}\n"),
+        ];
+        let headers = headers.map(|(name, value)| json!({ "name": name, "value": value }));
+        let record = json!({ "key": "k", "value": "v", "headers": headers });
+        ok(&node, &["produce", "dlt", "-J"], record.to_string().as_bytes());
+    }
+    node
+}
+
+#[test]
+fn stack_trace_is_shown_as_lines() {
+    let node = node_with_dead_letters(&["orders"]);
+    let page = Console::start(&node).get("/topics/dlt/records/0/1");
+    assert!(page.contains("<dd>BadOrder: &lt;b&gt;\n\tat Shop.buy\\u202e</dd>"), "{page}");
+}
+
+#[test]
+fn list_has_the_error_of_each_dead_letter() {
+    let node = node_with_dead_letters(&["orders"]);
+    let events = Console::start(&node).get("/topics/dlt/scan").replace("\\\"", "\"");
+    assert_eq!(events.matches("<summary").count(), 2, "{events}");
+    assert_eq!(events.matches("class=\"failure\"").count(), 1, "{events}");
+    assert!(events.contains("title=\"com.example.BadOrder\">BadOrder</code>"), "{events}");
+}
+
+#[test]
+fn record_page_redrives_only_its_record() {
+    let node = node_with_dead_letters(&["orders"; 3]);
+    let console = Console::start(&node);
+    assert!(!console.get("/topics/dlt/records/0/0").contains("Redrive this record"));
+
+    let page = console.get("/topics/dlt/records/0/2");
+    let before = page.split_once("\">Redrive this record").unwrap().0;
+    let query = before.rsplit_once('?').unwrap().1.replace("&amp;", "&");
+    let preview = console.get(&format!("/topics/dlt/redrive?{query}"));
+    assert!(preview.contains("Send 1 record<") && preview.contains("-o 2:3 -p 0"), "{preview}");
+}
+
+#[test]
+fn resend_defaults_to_the_original_topic_without_error_headers() {
+    let node = node_with_dead_letters(&["orders", "__consumer_offsets", "not a topic"]);
+    let console = Console::start(&node);
+    for (offset, topic, has_error_headers) in
+        [(0, "dlt", false), (1, "orders", false), (2, "dlt", true), (3, "dlt", true)]
+    {
+        let form = console.get(&format!("/topics/dlt/produce?partition=0&offset={offset}"));
+        assert!(form.contains(&format!("name=\"topic\" value=\"{topic}\"")), "{offset}: {form}");
+        assert_eq!(form.contains("__connect.errors."), has_error_headers, "{offset}: {form}");
+        assert_eq!(form.contains("\ntrace</textarea>"), offset > 0, "{offset}: {form}");
+    }
+}

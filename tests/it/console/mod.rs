@@ -1,0 +1,3 @@
+//! The HTML of `klog console`. `tests/clients/console` tests it in a browser.
+
+mod dead_letters;
