@@ -29,9 +29,9 @@ pub struct ConnectionArgs {
     pub brokers: Option<String>,
     /// Set a Kafka client property (repeatable)
     ///
-    /// 'klog profile properties' lists them. The environment variable KLOG_SASL_PASSWORD sets
-    /// sasl.password.
-    #[arg(short = 'X', long, value_name = "KEY=VALUE")]
+    /// 'klog profile properties' lists them. A duration may have a unit, as in linger.ms=2s. The
+    /// environment variable KLOG_SASL_PASSWORD sets sasl.password.
+    #[arg(short = 'X', long, value_name = "KEY=VALUE", value_parser = config_text)]
     pub property: Vec<String>,
     /// Read brokers and client properties from a file
     ///
@@ -198,6 +198,38 @@ pub fn duration(text: &str) -> Result<Duration, InvalidValue> {
     })
 }
 
+/// Parses a duration in which a bare number is milliseconds.
+pub fn duration_or_ms(text: &str) -> Option<Duration> {
+    text.parse().ok().map(Duration::from_millis).or_else(|| parse_duration(text))
+}
+
+/// The suffixes of Kafka's duration configs, each with its unit.
+const CONFIG_UNITS: [(&str, Duration); 5] = [
+    (".ms", Duration::from_millis(1)),
+    (".secs", Duration::from_secs(1)),
+    (".seconds", Duration::from_secs(1)),
+    (".minutes", Duration::from_secs(60)),
+    (".hours", Duration::from_secs(3600)),
+];
+
+/// Converts a duration such as `7d` to the unit in the config's name. Returns `None` for any other
+/// value, including a duration that is not a whole number of that unit.
+fn in_config_unit(key: &str, value: &str) -> Option<String> {
+    let (_, unit) = CONFIG_UNITS.iter().find(|(suffix, _)| key.ends_with(suffix))?;
+    if !value.ends_with(char::is_alphabetic) {
+        return None;
+    }
+    let nanos = parse_duration(value)?.as_nanos();
+    nanos.is_multiple_of(unit.as_nanos()).then(|| (nanos / unit.as_nanos()).to_string())
+}
+
+/// Converts the duration in `KEY=VALUE`, if it has one. The caller validates the text, because an
+/// error must not repeat a secret.
+pub fn config_text(text: &str) -> Result<String, Infallible> {
+    let convert = |(key, value)| Some(format!("{key}={}", in_config_unit(key, value)?));
+    Ok(text.split_once('=').and_then(convert).unwrap_or_else(|| text.to_owned()))
+}
+
 /// Accepts any path. clap's own parser rejects an empty one as a usage error, but scripts expect
 /// the exit code of a missing file.
 pub fn path(text: &str) -> Result<PathBuf, Infallible> {
@@ -288,12 +320,12 @@ pub fn assignment(list: &str) -> Result<Assignment, InvalidValue> {
 
 pub type KeyValue = (String, String);
 
-/// Parses `KEY=VALUE`.
+/// Parses `KEY=VALUE`, and converts a duration to the unit in the key.
 pub fn key_value(text: &str) -> Result<KeyValue, Failure> {
     let (key, value) = text
         .split_once('=')
         .ok_or_else(|| Failure::usage(format!("invalid argument '{text}': expected KEY=VALUE")))?;
-    Ok((key.to_owned(), value.to_owned()))
+    Ok((key.to_owned(), in_config_unit(key, value).unwrap_or_else(|| value.to_owned())))
 }
 
 /// Compiles regular expressions that must match a whole name. Returns each with its source text.
@@ -325,6 +357,29 @@ pub fn patterns(texts: &[impl AsRef<str>]) -> Result<Vec<(String, Regex)>, Failu
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn config_durations_take_the_unit_of_their_key() {
+        for (text, expected) in [
+            ("retention.ms=7d", "604800000"),
+            ("retention.ms=1m30s", "90000"),
+            ("linger.ms=5ms", "5"),
+            ("log.retention.hours=2d", "48"),
+            ("offsets.retention.minutes=1h", "60"),
+            ("quota.window.size.seconds=2m", "120"),
+            ("retention.ms=7", "7"),
+            ("retention.ms=-1", "-1"),
+            ("retention.ms=-1s", "-1s"),
+            ("retention.ms=1mo", "1mo"),
+            ("retention.ms=1M", "1M"),
+            ("log.retention.hours=90m", "90m"),
+            ("client.id=7d", "7d"),
+        ] {
+            let (key, value) = key_value(text).unwrap();
+            assert_eq!(value, expected, "{text}");
+            assert_eq!(config_text(text).unwrap(), format!("{key}={expected}"));
+        }
+    }
 
     #[test]
     fn partitions_are_numbers_and_ranges() {

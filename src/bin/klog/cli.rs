@@ -2,10 +2,12 @@
 
 mod aliases;
 mod completions;
+mod fixed_values;
 mod help;
 mod links;
 mod man;
 mod normalize;
+mod synonyms;
 #[cfg(test)]
 mod tests;
 mod usage_error;
@@ -15,6 +17,7 @@ use std::process::ExitCode;
 
 use clap::{Arg, ArgMatches, Args as _, FromArgMatches as _};
 
+use self::completions::Candidates;
 use crate::args::{ConnectionArgs, OutputArgs};
 use crate::cmd;
 use crate::command::{Names, Scope, Subcommand, derived_args};
@@ -42,6 +45,9 @@ pub fn root() -> Subcommand {
         ("klog cluster up -d", "Start a three-node cluster in the background"),
     ])
     .complete("profile", Names::Profiles)
+    .complete("property", Names::Properties)
+    .complete("set", Names::Configs(klog::config::Scope::Broker))
+    .complete("deserializer", Names::Fixed(fixed_values::DESERIALIZERS))
     .subcommands(cmd::all().into_iter().chain([
         completions::command(),
         links::command(),
@@ -79,7 +85,14 @@ pub fn scopes(parent: &Subcommand) -> Vec<(String, Scope)> {
 pub fn run(args: Vec<OsString>) -> ExitCode {
     let root = root();
     if args.get(1).is_some_and(|arg| arg == "--complete") {
-        return completions::list_command(&root, &args[2..]).map_or(ExitCode::SUCCESS, run);
+        return match completions::candidates(&root, &args[2..]) {
+            Some(Candidates::ListedBy(command)) => run(command),
+            Some(Candidates::Fixed(values)) if !values.is_empty() => {
+                let printed = Output::default().line(values.join("\n"));
+                printed.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+            }
+            Some(Candidates::Fixed(_)) | None => ExitCode::SUCCESS,
+        };
     }
     let json_errors = args.iter().take_while(|arg| *arg != "--").any(|arg| arg == "--json");
     let mut out = Output { json_errors, ..Output::default() };
@@ -109,8 +122,10 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
 
     let OutputArgs { json, no_headers, quiet, verbose } = OutputArgs::from_arg_matches(matches)?;
     let dry_run = matches!(matches.try_get_one("dry_run"), Ok(Some(true)));
-    let hints = Box::leak(Box::new(HintContext::new(scopes(root), subcommand.acls)));
+    let hints: &HintContext = Box::leak(Box::new(HintContext::new(scopes(root), subcommand.acls)));
     *out = Output { json, quiet, verbose, headers: !no_headers, dry_run, hints, ..*out };
+    hints.spelling.set_typed(typed_names(subcommand, matches));
+    report_lock_waits(*out);
     let ctx = Context {
         out: *out,
         connection: ConnectionArgs::from_arg_matches(matches)?.with_flags_as_properties(),
@@ -120,6 +135,30 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
         ctx.repeat_broker_flags_in_hints();
     }
     handler(matches, &ctx)
+}
+
+/// Returns the topics and groups on the command line.
+fn typed_names(subcommand: &Subcommand, matches: &ArgMatches) -> Vec<String> {
+    let is_name = |arg: &&Arg| matches!(subcommand.names_for(arg), Names::Topics | Names::Groups);
+    let args = subcommand.args.iter().filter(is_name);
+    let values = args.filter_map(|arg| matches.get_raw(arg.get_id().as_str())).flatten();
+    let mut names = Vec::new();
+    for value in values.filter_map(|value| value.to_str()) {
+        names.push(value.to_owned());
+        // A topic may be followed by its partitions.
+        names.extend(value.split_once(':').map(|(topic, _)| topic.to_owned()));
+    }
+    names
+}
+
+/// Prints a message when the subcommand waits for a local cluster's lock.
+fn report_lock_waits(out: Output) {
+    klog::cluster::on_lock_wait(move |message| {
+        // A message would corrupt the screen of a full-screen subcommand.
+        if !crossterm::terminal::is_raw_mode_enabled().unwrap_or(false) {
+            out.info(message);
+        }
+    });
 }
 
 /// Returns the innermost subcommand on the command line, and its arguments.

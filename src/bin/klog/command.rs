@@ -2,6 +2,7 @@
 //! generated from it.
 
 use clap::{Arg, ArgMatches, Command};
+use klog::config::Scope as ConfigScope;
 
 use crate::context::Context;
 use crate::error::acls::RequiredAcls;
@@ -17,6 +18,8 @@ pub struct Subcommand {
     pub details: &'static str,
     /// Command lines, each with a description.
     pub examples: &'static [(&'static str, &'static str)],
+    /// The heading under which the parent's help lists this subcommand.
+    pub heading: Option<&'static str>,
     pub acls: RequiredAcls,
     /// `None` until it is set or inherited.
     pub scope: Option<Scope>,
@@ -36,7 +39,7 @@ type Handler = Box<dyn Fn(&ArgMatches, &Context) -> anyhow::Result<()>>;
 #[derive(clap::Args)]
 pub struct NoArgs {}
 
-/// The names that shell completion looks up for an argument.
+/// What the shell completes an argument with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Names {
     None,
@@ -44,6 +47,14 @@ pub enum Names {
     Groups,
     Profiles,
     Clusters,
+    /// The usual values of an argument that may also accept others.
+    Fixed(&'static [&'static str]),
+    /// Config keys, and after `KEY=` the values of that key.
+    Configs(ConfigScope),
+    /// Like [`Names::Configs`], for client properties.
+    Properties,
+    Errors,
+    Apis,
 }
 
 impl Subcommand {
@@ -74,6 +85,7 @@ impl Subcommand {
             about,
             details: "",
             examples: &[],
+            heading: None,
             acls: RequiredAcls::default(),
             scope: None,
             subcommands: Vec::new(),
@@ -86,6 +98,17 @@ impl Subcommand {
     /// Sets the subcommands, in the order of the help.
     pub fn subcommands(self, subcommands: impl IntoIterator<Item = Subcommand>) -> Self {
         Subcommand { subcommands: subcommands.into_iter().collect(), ..self }
+    }
+
+    /// Adds subcommands that the help lists under a heading.
+    pub fn section(
+        mut self,
+        heading: &'static str,
+        subcommands: impl IntoIterator<Item = Subcommand>,
+    ) -> Self {
+        let under_heading = |child| Subcommand { heading: Some(heading), ..child };
+        self.subcommands.extend(subcommands.into_iter().map(under_heading));
+        self
     }
 
     pub fn details(self, details: &'static str) -> Self {
@@ -120,6 +143,11 @@ impl Subcommand {
         self
     }
 
+    /// Makes the shell complete the `key` and `value` arguments of all subcommands with configs.
+    pub fn complete_configs(self, scope: ConfigScope) -> Self {
+        self.complete("key", Names::Configs(scope)).complete("value", Names::Configs(scope))
+    }
+
     /// Passes the inherited properties down the whole tree.
     pub fn propagate(&mut self) {
         for child in &mut self.subcommands {
@@ -147,6 +175,9 @@ impl Subcommand {
             (Some((_, names)), _) => *names,
             (None, Some("TOPIC")) => Names::Topics,
             (None, Some("GROUP")) => Names::Groups,
+            (None, Some("CODEC")) => Names::Fixed(&["none", "gzip", "snappy", "lz4", "zstd"]),
+            (None, Some("POSITION")) => Names::Fixed(&["start", "end"]),
+            (None, Some("PORT|auto")) => Names::Fixed(&["auto"]),
             (None, _) => Names::None,
         }
     }

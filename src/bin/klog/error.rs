@@ -7,6 +7,7 @@ mod connection;
 pub mod hints;
 mod registry;
 mod serdes;
+mod spelling;
 mod toolkit;
 
 use std::io;

@@ -1,8 +1,10 @@
 //! Prints data to stdout and diagnostics to stderr, as text or JSON, and asks for confirmation.
 
 pub mod keys;
+mod outage;
 mod progress;
 pub mod report;
+mod table;
 
 use std::fs::{File, Metadata};
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -11,7 +13,6 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::process::ExitCode;
 
-use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width, presets};
 use klog::toolkit::Reporter;
 use klog::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
@@ -23,8 +24,11 @@ use serde_json::{Value, json};
 use self::progress::write_stderr;
 pub use self::progress::{Progress, Unit};
 use self::report::Row;
+use self::table::Layout;
 use crate::error::hints::HintContext;
 use crate::error::{Failure, SilentExit, classify, is_broken_pipe};
+
+const SHORTENED_IDS: &str = "ids are shortened to fit; --json or a pipe shows them in full";
 
 /// The warnings since [`Output::record_warnings`], until they are taken.
 static RECORDED_WARNINGS: std::sync::Mutex<Option<Vec<String>>> = std::sync::Mutex::new(None);
@@ -93,7 +97,11 @@ impl Output {
             let _ = writeln!(io::stdout(), "{}", json!({ "error": self.error_json(failure) }));
             return;
         }
-        let hint = self.hint(failure).map(|hint| format!("  hint: {}\n", sanitize(&hint)));
+        let hint = match (self.hints.spelling.suggest(failure), self.hint(failure)) {
+            (Some(suggestion), Some(hint)) => Some(format!("{suggestion} If not, {hint}")),
+            (suggestion, hint) => suggestion.or(hint),
+        };
+        let hint = hint.map(|hint| format!("  hint: {}\n", sanitize(&hint)));
         write_stderr(&format!(
             "klog: {}\n{}",
             sanitize(&failure.message),
@@ -194,7 +202,7 @@ impl Output {
         ignore_broken_pipe(writeln!(stdout, "{}", text.as_ref()).and_then(|()| stdout.flush()))
     }
 
-    /// Prints a table: aligned on a terminal, and tab-separated otherwise.
+    /// Prints a table: fitted to a terminal, and tab-separated otherwise.
     pub fn table(&self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
         // A newline or tab would split the cell, and an escape sequence could control the terminal.
         let rows: Vec<Vec<String>> =
@@ -220,26 +228,12 @@ impl Output {
             return stdout.flush();
         }
 
-        let mut table = Table::new();
-        table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Dynamic);
-        if self.headers {
-            table.set_header(headers.iter().map(|header| header.to_uppercase()));
+        let layout = Layout::new(headers, rows, self.headers, terminal_width());
+        for line in &layout.lines {
+            writeln!(stdout, "{line}")?;
         }
-        table.add_rows(rows);
-
-        // Wrap only between words, so that an address can still be copied from a narrow terminal.
-        for (index, column) in table.column_iter_mut().enumerate() {
-            let cells = rows.iter().filter_map(|row| row.get(index)).map(String::as_str);
-            let words = cells.chain(headers.get(index).copied()).flat_map(str::split_whitespace);
-            let longest = words.map(|word| word.chars().count()).max().unwrap_or(0)
-                + usize::from(column.padding_width());
-            column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(
-                u16::try_from(longest).unwrap_or(u16::MAX),
-            )));
-        }
-
-        for line in table.lines() {
-            writeln!(stdout, "{}", line.trim_end())?;
+        if layout.has_shortened_ids {
+            self.info_once(SHORTENED_IDS.to_owned());
         }
         stdout.flush()
     }
@@ -291,6 +285,14 @@ impl Reporter for Output {
 
     fn debug(&self, message: &str) {
         Output::debug(self, message);
+    }
+}
+
+/// Returns the number of columns. A terminal that reports no size has no limit.
+fn terminal_width() -> usize {
+    match crossterm::terminal::size() {
+        Ok((columns @ 1.., _)) => usize::from(columns),
+        Ok(_) | Err(_) => usize::MAX,
     }
 }
 

@@ -104,6 +104,7 @@ impl Session {
         SessionConfig { client, options, is_tunneled, brokers, out, .. }: SessionConfig,
     ) -> anyhow::Result<Session> {
         client.security.check_files()?;
+        out.hints.spelling.set_connection(&client, &options);
         let client = runtime
             .block_on(Client::connect_with(client, &options))
             .map_err(|error| connect_error(error, &brokers, out))?;

@@ -107,6 +107,8 @@ pub use monitor::watch::{Change, Watch};
 pub use positions::PositionCheck;
 pub use security::issuer::TokenIssuer;
 pub use store::data_dir::{cluster_id, has_quorum};
+#[doc(hidden)]
+pub use store::home::on_lock_wait;
 pub use store::home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};
 #[doc(hidden)]
 pub use store::snapshots::{Snapshot, check_snapshot_name};

@@ -102,6 +102,16 @@ pub enum Action {
 }
 
 impl FaultSpec {
+    /// Returns the values of [`Self::api`].
+    pub fn api_names() -> Vec<&'static str> {
+        LAYOUTS.iter().map(|layout| layout.api.name()).collect()
+    }
+
+    /// Returns the values of [`Self::error`], other than numbers.
+    pub fn error_names() -> Vec<&'static str> {
+        error_codes().map(ErrorCode::name).collect()
+    }
+
     /// Validates the fault. The error is a message for the user.
     pub fn parse(&self) -> Result<RequestFault, String> {
         let filter = self.filter()?;
@@ -283,26 +293,29 @@ fn allows_number(wanted: Option<u32>, actual: Option<i32>) -> bool {
 }
 
 fn parse_api(text: &str) -> Result<Api, String> {
-    let names: Vec<&str> = LAYOUTS.iter().map(|layout| layout.api.name()).collect();
-    find_name("API", text, &names).map(|index| LAYOUTS[index].api)
+    find_name("API", text, &FaultSpec::api_names()).map(|index| LAYOUTS[index].api)
+}
+
+fn error_code(number: i16) -> Option<ErrorCode> {
+    Some(ErrorCode::from(number)).filter(|code| code.code() == number && code.is_error())
+}
+
+fn error_codes() -> impl Iterator<Item = ErrorCode> {
+    (-1..ERROR_CODES_END).filter_map(error_code)
 }
 
 /// Accepts a name or a number.
 fn parse_error(text: &str) -> Result<ErrorCode, String> {
-    let known = |number: i16| {
-        Some(ErrorCode::from(number)).filter(|code| code.code() == number && code.is_error())
-    };
     if let Ok(number) = text.parse() {
-        return known(number).ok_or_else(|| {
+        return error_code(number).ok_or_else(|| {
             format!("unknown error code {number}; use a name such as NOT_ENOUGH_REPLICAS")
         });
     }
     if text.eq_ignore_ascii_case(ErrorCode::None.name()) {
         return Err("NONE is not an error; use a name such as NOT_ENOUGH_REPLICAS".to_owned());
     }
-    let codes: Vec<ErrorCode> = (-1..ERROR_CODES_END).filter_map(known).collect();
-    let names: Vec<&str> = codes.iter().map(|code| code.name()).collect();
-    find_name("error", text, &names).map(|index| codes[index])
+    let codes: Vec<ErrorCode> = error_codes().collect();
+    find_name("error", text, &FaultSpec::error_names()).map(|index| codes[index])
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {

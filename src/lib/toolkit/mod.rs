@@ -17,6 +17,7 @@ pub mod format;
 pub mod groups;
 pub mod lag;
 pub mod listeners;
+pub mod marker_lag;
 pub mod mirror;
 pub mod offsets;
 pub mod properties;

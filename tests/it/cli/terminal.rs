@@ -1,5 +1,8 @@
 //! Interactive output on a terminal: prompts, tables, progress lines and a foreground cluster.
 
+mod notices;
+mod widths;
+
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 

@@ -789,7 +789,10 @@ fn node_can_be_isolated_from_clients() {
     sandbox.cluster("kill 1").assert_success();
     sandbox.cluster("start 1").assert_success();
     assert_eq!(sandbox.status()["nodes"][0]["answers"], false);
-    sandbox.cluster("delay 1 20").assert_success();
+    for (delay, ms) in [("0.03s", 30), ("25ms", 25), ("20", 20)] {
+        let faults = sandbox.cluster(&format!("delay 1 {delay} --json")).assert_success().json();
+        assert_eq!(faults["delays_ms"]["1"], ms);
+    }
     sandbox.cluster("delay 1 soon").assert_failure(2, &["milliseconds"]);
     sandbox.cluster("partition 1 1").assert_failure(2, &["both sides"]);
     sandbox.cluster("partition 1 2").assert_failure(1, &["no node 2"]);

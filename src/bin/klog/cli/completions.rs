@@ -1,8 +1,8 @@
 //! `klog completions`, and the hidden `klog --complete`.
 //!
-//! clap's scripts complete subcommands and flags. For topic, group, profile and cluster names, a
-//! script passes the words of the line to `klog --complete`, which runs the subcommand that lists
-//! those names.
+//! clap's scripts complete subcommands, flags and the choices that clap checks. For other values, a
+//! script passes the words of the line to `klog --complete`. That prints fixed values itself, and
+//! for topics, groups, profiles and clusters runs the subcommand that lists them.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -10,11 +10,12 @@ use std::io::{self, Write as _};
 
 use clap::Arg;
 use clap_complete::Shell;
+use klog::cluster::FaultSpec;
 use serde_json::json;
 
-use super::{global_args, help};
+use super::{fixed_values, global_args, help};
 use crate::args;
-use crate::command::{Names, Subcommand};
+use crate::command::{Names, Subcommand, value_name};
 use crate::context::Context;
 
 const SHELLS: &[(&str, Shell)] =
@@ -131,11 +132,18 @@ fn fish_name_flags(command: &Subcommand, args: &[Arg]) -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns the command line that lists the candidates for the word at the cursor, or `None` if that
-/// word is not a name.
+/// The completions of one word.
+pub enum Candidates {
+    /// The fixed values that start with the word.
+    Fixed(Vec<String>),
+    /// The command line that prints them.
+    ListedBy(Vec<OsString>),
+}
+
+/// Returns the candidates for the word at the cursor, or `None` if clap's script completes it.
 ///
 /// `request` is the index of that word, followed by all words after `klog`.
-pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsString>> {
+pub fn candidates(root: &Subcommand, request: &[OsString]) -> Option<Candidates> {
     let words: Vec<&str> = request.iter().map(|word| word.to_str().unwrap_or_default()).collect();
     let (cursor, words) = words.split_first()?;
     let cursor: usize = cursor.parse().ok()?;
@@ -143,7 +151,8 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
 
     let mut command = root;
     let mut positional_count = 0;
-    let mut names = Names::None;
+    // The argument at the cursor, with its completions and the text so far.
+    let mut at_cursor = None;
     let mut connection = vec![format!("--property={TIMEOUT_PROPERTY}")];
     // The flag whose value the next word is.
     let mut pending = None::<&Arg>;
@@ -173,7 +182,9 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
 
         pending = Some(arg).filter(|arg| value.is_none() || takes_several_words(arg));
         match (value, arg.get_long()) {
-            (Some(_), _) if index == cursor => names = command.names_for(arg),
+            (Some(value), _) if index == cursor => {
+                at_cursor = Some((arg, command.names_for(arg), value))
+            }
             (Some(value), Some(long)) if CONNECTION_FLAGS.contains(&long) => {
                 connection.push(format!("--{long}={value}"))
             }
@@ -181,24 +192,38 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
         }
     }
 
+    let (arg, names, word) = at_cursor?;
+    let owned = |values: &[&str]| values.iter().map(|value| (*value).to_owned()).collect();
+    let mut values: Vec<String> = match names {
+        Names::None => return None,
+        Names::Topics => return listed_by("klog topic list --names", &connection),
+        Names::Groups => return listed_by("klog group list --names", &connection),
+        Names::Profiles => return listed_by("klog profile list", &connection),
+        Names::Clusters => return listed_by("klog cluster list", &connection),
+        Names::Fixed(values) => owned(values),
+        Names::Configs(scope) => fixed_values::configs(scope, word),
+        Names::Properties => fixed_values::properties(word),
+        Names::Errors => owned(&FaultSpec::error_names()),
+        Names::Apis => owned(&FaultSpec::api_names()),
+    };
+    if value_name(arg) == Some("KEY=VALUE") && !word.contains('=') {
+        for key in &mut values {
+            key.push('=');
+        }
+    }
+    // Without a match, the shell falls back to file names, which some of these arguments accept.
+    values.retain(|value| value.starts_with(word));
+    Some(Candidates::Fixed(values))
+}
+
+fn listed_by(list: &str, connection: &[String]) -> Option<Candidates> {
     // Only the shell can expand variables and command substitutions.
     if connection.iter().any(|flag| flag.contains(['$', '`'])) {
         return None;
     }
-    let list = match names {
-        Names::Topics => "klog topic list --names",
-        Names::Groups => "klog group list --names",
-        Names::Profiles => "klog profile list",
-        Names::Clusters => "klog cluster list",
-        Names::None => return None,
-    };
-    Some(
-        list.split(' ')
-            .chain(["-q", "--no-headers"])
-            .chain(connection.iter().map(String::as_str))
-            .map(OsString::from)
-            .collect(),
-    )
+    let words = list.split(' ').chain(["-q", "--no-headers"]);
+    let words = words.chain(connection.iter().map(String::as_str));
+    Some(Candidates::ListedBy(words.map(OsString::from).collect()))
 }
 
 fn takes_next_word(arg: &Arg) -> bool {
@@ -239,7 +264,7 @@ fn nth_positional(command: &Subcommand, number: usize) -> Option<&Arg> {
 /// Names are untrusted, so the script never expands them and quotes each candidate. It splits the
 /// line itself, because `COMP_WORDS` also splits at `:` and `=`.
 const BASH: &str = r#"
-# Complete topic, group, profile and cluster names.
+# Complete names, such as topics, and fixed values, such as config keys.
 _klog_live() {
     local program="${1##*/}" head="${COMP_LINE:0:COMP_POINT}" quote="" word piece names="" name
     local -a before line verb=()
@@ -269,6 +294,8 @@ _klog_live() {
             # Two of this form would share a beginning that leaves a quote open.
             [[ $name == \$\'* ]] || COMPREPLY+=("$name")
         done <<< "$names"
+        # The value follows a key without a space.
+        [[ ${COMPREPLY[0]-} == *= ]] && compopt -o nospace
         return 0
     fi
     local -a COMP_WORDS=(klog "${verb[@]}" "${COMP_WORDS[@]:1}")
@@ -286,11 +313,15 @@ const ZSH: &str = r#"_klog() {
         words=(klog "${${words[1]:t}#klog-}" "${(@)words[2,-1]}")
         ((CURRENT += 1))
     fi
-    # Complete topic, group, profile and cluster names.
+    # Complete names, such as topics, and fixed values, such as config keys.
     local -a names=(${(f)"$(klog --complete $((CURRENT - 2)) "${(@Q)words[2,-1]}" 2>/dev/null)"})
     if (($#names)); then
         compset -P 1 '--*='
-        compadd -- "${(@)names%%$'\t'*}"
+        names=("${(@)names%%$'\t'*}")
+        # The value follows a key without a space.
+        compadd -S '' -- "${(@M)names:#*=}"
+        compadd -- "${(@)names:#*=}"
+        ((compstate[nmatches]))
     else
         _klog_table "$@"
     fi
@@ -300,7 +331,7 @@ _klog_table() {"#;
 
 /// fish does not pass the words after the cursor.
 const FISH: &str = r#"
-# Complete topic, group, profile and cluster names.
+# Complete names, such as topics, and fixed values, such as config keys.
 function __klog_has_names
     set -l before (commandline -opc)
     set -l word (commandline -ct)
@@ -319,16 +350,20 @@ mod tests {
     use super::*;
 
     /// The cursor is at `|`.
-    #[track_caller]
-    fn check(line: &str, expected: &str) {
+    fn complete(line: &str) -> Option<Candidates> {
         let cursor = line.split(' ').position(|word| word.ends_with('|')).unwrap_or_default();
         let request: Vec<OsString> =
             format!("{cursor} {}", line.replace('|', "")).split(' ').map(OsString::from).collect();
-        let listing = list_command(&super::super::root(), &request)
-            .unwrap_or_default()
-            .join(" ".as_ref())
-            .to_string_lossy()
-            .into_owned();
+        candidates(&super::super::root(), &request)
+    }
+
+    #[track_caller]
+    fn check(line: &str, expected: &str) {
+        let listing = match complete(line) {
+            Some(Candidates::ListedBy(words)) => words.join(" ".as_ref()).display().to_string(),
+            Some(Candidates::Fixed(values)) => values.join(" "),
+            None => String::new(),
+        };
         let always = [
             "klog ",
             " list",
@@ -358,6 +393,37 @@ mod tests {
         check("--profile |", "profile");
         check("cluster down --name |", "cluster");
         check("cluster run ls --profile |", "");
+    }
+
+    #[test]
+    fn fixed_values_need_no_cluster() {
+        check("produce t -z |", "none gzip snappy lz4 zstd");
+        check("bench produce --compression=z|", "zstd");
+        check("consume t -s av|", "avro");
+        check("consume t -s order.|", "");
+        check("cluster fault add --error NOT_COO|", "NOT_COORDINATOR");
+        check("cluster trace --api Prod|", "Produce");
+        check("cluster up --sasl SC|", "SCRAM-SHA-256 SCRAM-SHA-512");
+        check("schema compatibility s FU|", "FULL FULL_TRANSITIVE");
+        check("quota set prod|", "producer_byte_rate=");
+    }
+
+    #[test]
+    fn config_keys_are_followed_by_their_values() {
+        check("topic create t -c clean|", "cleanup.policy=");
+        check(
+            "topic config set t cleanup.policy=|",
+            "cleanup.policy=compact cleanup.policy=delete",
+        );
+        check("topic config unset t clean|", "cleanup.policy");
+        check("group config get g share.iso|", "share.isolation.level");
+        check("config set auto.create.topics.enable=f|", "auto.create.topics.enable=false");
+        check("serve --set num.part|", "num.partitions=");
+        check("serve --config |", "");
+        check("-X ling|", "linger.ms=");
+        check("consume t -X acks=|", "acks=0 acks=1 acks=all");
+        check("consume t -X ssl.truststore.location=|", "");
+        check("profile unset p ling|", "linger.ms");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Turns the tree of subcommands into clap's parser, with klog's help layout, and into the output
 //! of `--help-json`.
 
+use clap::builder::Styles;
 use clap::{Arg, ArgAction, Command, ValueHint};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -8,13 +9,24 @@ use serde_json::{Value, json};
 use super::global_args;
 use crate::command::{Subcommand, value_name};
 
-/// What `-h` prints instead of one line for each global option.
+/// What a help page prints instead of the global options. Only `klog --help` describes them.
 const GLOBALS_SUMMARY: &str = "Global:     -b BROKERS, -X KEY=VALUE, -F FILE, --profile NAME, \
      --proxy URL,\n            --address-map, --password-command, --json, --no-headers, -q, -v";
+const GLOBALS_REFERENCE: &str = "\n            'klog --help' describes these options.";
+/// The width that `-h` is written for.
+const SHORT_HELP_WIDTH: usize = 80;
 
 /// Returns the parser for the whole command line.
 pub fn parser(root: &Subcommand) -> Command {
+    let as_global = |arg: &Arg| {
+        apply_conventions(arg).global(true).hide_short_help(true).help_heading("Global options")
+    };
+    let globals: Vec<Arg> = global_args().iter().map(as_global).collect();
+    // A subcommand's own copy takes the place of the one that it would inherit.
+    let hidden = || globals.iter().map(|arg| arg.clone().hide_long_help(true));
     to_clap(root)
+        .after_long_help(format_notes(root, ""))
+        .mut_subcommands(|subcommand| subcommand.args(hidden()))
         .version(env!("CARGO_PKG_VERSION"))
         .max_term_width(100)
         // Declared only for the help. It is handled before parsing, because it needs no subcommand.
@@ -24,14 +36,12 @@ pub fn parser(root: &Subcommand) -> Command {
                 .action(ArgAction::SetTrue)
                 .help("Print all subcommands and flags as JSON"),
         )
-        .args(global_args().iter().map(|arg| {
-            apply_conventions(arg).global(true).hide_short_help(true).help_heading("Global options")
-        }))
+        .args(&globals)
 }
 
 fn to_clap(command: &Subcommand) -> Command {
-    let sections = [command.details.to_owned(), format_examples(command.examples)];
-    Command::new(command.name)
+    let secondary = format_secondary_flags(&command.args);
+    let parser = Command::new(command.name)
         .aliases(command.alias())
         .about(command.about)
         .args(command.args.iter().map(apply_conventions))
@@ -39,10 +49,45 @@ fn to_clap(command: &Subcommand) -> Command {
         .subcommand_required(command.handler.is_none())
         .arg_required_else_help(command.handler.is_none())
         .disable_help_subcommand(true)
-        .after_help(format_secondary_flags(&command.args) + GLOBALS_SUMMARY)
-        .after_long_help(
-            sections.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n\n"),
-        )
+        .after_help(secondary + GLOBALS_SUMMARY + &format_short_example(command.examples))
+        .after_long_help(format_notes(command, &format!("{GLOBALS_SUMMARY}{GLOBALS_REFERENCE}")));
+    if command.subcommands.iter().any(|child| child.heading.is_some()) {
+        parser.help_template(template_with_headings(command))
+    } else {
+        parser
+    }
+}
+
+/// Returns clap's usual template, with the subcommands under their headings. clap itself has
+/// headings only for flags.
+fn template_with_headings(command: &Subcommand) -> String {
+    let styles = Styles::default();
+    let header = styles.get_header();
+    let literal = styles.get_literal();
+    let width = command.subcommands.iter().map(|child| child.name.len()).max().unwrap_or(0);
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for section in command.subcommands.chunk_by(|one, other| one.heading == other.heading) {
+        let heading = section[0].heading.unwrap_or("Commands");
+        template += &format!("\n{header}{heading}:{header:#}\n");
+        for Subcommand { name, about, .. } in section {
+            template += &format!("  {literal}{name:width$}{literal:#}  {about}\n");
+        }
+    }
+    template + &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}")
+}
+
+/// Returns the text below the flags in `--help`.
+fn format_notes(command: &Subcommand, globals: &str) -> String {
+    let examples = format_examples(command.examples);
+    let sections = [globals, command.details, &examples];
+    Vec::from_iter(sections.into_iter().filter(|text| !text.is_empty())).join("\n\n")
+}
+
+/// Returns the line of `-h` with the first example that fits.
+fn format_short_example(examples: &[(&str, &str)]) -> String {
+    let mut lines = examples.iter().map(|(line, _)| format!("Example:    {line}"));
+    let fitting = lines.find(|line| line.chars().count() <= SHORT_HELP_WIDTH);
+    fitting.map(|line| format!("\n{line}")).unwrap_or_default()
 }
 
 /// Adds what all arguments have in common to one that clap derived.
@@ -94,7 +139,7 @@ pub fn is_repeatable(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append)
 }
 
-/// Lists the flags that `-h` only names, in lines of at most 80 columns.
+/// Lists the flags that `-h` only names, in lines that fit its width.
 fn format_secondary_flags(args: &[Arg]) -> String {
     let mut lines: Vec<String> = Vec::new();
     for arg in args.iter().filter(|arg| arg.is_hide_short_help_set()) {
@@ -103,7 +148,7 @@ fn format_secondary_flags(args: &[Arg]) -> String {
             .get_short()
             .map_or_else(|| format!("--{long}"), |letter| format!("-{letter}/--{long}"));
         match lines.last_mut() {
-            Some(line) if line.len() + ", ,".len() + flag.len() <= 80 => {
+            Some(line) if line.len() + ", ,".len() + flag.len() <= SHORT_HELP_WIDTH => {
                 *line += &format!(", {flag}")
             }
             Some(_) => lines.push(format!("            {flag}")),

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use clap::Command;
+use clap::{Arg, Command};
 use clap_mangen::roff::{Roff, bold, roman};
 use serde_json::json;
 
@@ -53,8 +53,10 @@ fn render_pages(
     name: String,
     pages: &mut Vec<(String, Vec<u8>)>,
 ) -> std::io::Result<()> {
+    let has_hidden_args = parser.get_arguments().any(Arg::is_hide_long_help_set);
     let page = parser
         .clone()
+        .mut_args(|arg| if arg.is_hide_long_help_set() { arg.hide(true) } else { arg })
         .name(name.clone())
         .display_name(name.clone())
         .disable_help_flag(true)
@@ -63,6 +65,15 @@ fn render_pages(
     let mut text = Vec::new();
     clap_mangen::Man::new(page).title(name.to_uppercase()).date("").render(&mut text)?;
     text.extend(notes_and_examples(command).bytes());
+    if has_hidden_args {
+        let mut roff = Roff::new();
+        roff.control("SH", ["SEE ALSO"]);
+        roff.text([
+            bold("klog"),
+            roman("(1) describes the global options, such as -b and --json."),
+        ]);
+        text.extend(roff.to_roff().bytes());
+    }
     pages.push((format!("{name}.1"), text));
     for (parser, child) in parser.get_subcommands().zip(&command.subcommands) {
         render_pages(parser, child, format!("{name}-{}", child.name), pages)?;

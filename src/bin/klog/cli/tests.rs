@@ -42,9 +42,9 @@ fn help_fits_100_columns() {
 #[test]
 fn short_help_fits_one_screen_and_names_every_flag() {
     for_each_help(unwrapped_parser(), |command, short, _| {
-        // Each subcommand of `cluster` needs a line.
+        // Each subcommand and heading of `cluster` needs a line.
         assert!(
-            short.lines().count() <= if command.name == "cluster" { 40 } else { 36 },
+            short.lines().count() <= if command.name == "cluster" { 48 } else { 37 },
             "too many lines:\n{short}"
         );
         for line in short.lines() {
@@ -67,7 +67,7 @@ fn short_help_fits_one_screen_and_names_every_flag() {
 #[test]
 fn long_help_has_details_choices_and_examples() {
     for_each_help(unwrapped_parser(), |command, short, long| {
-        let args = [command.args.clone(), global_args()].concat();
+        let args = if command.name == "klog" { global_args() } else { command.args.clone() };
         let texts: Vec<String> = args
             .iter()
             .flat_map(|arg| help::choices(arg).into_iter().chain([help::full_help(arg)]))
@@ -81,6 +81,44 @@ fn long_help_has_details_choices_and_examples() {
             assert!(long.contains(text), "{}: missing from --help: {text}", command.name);
         }
         assert!(!short.contains("Examples:"), "{short}");
+    });
+}
+
+#[test]
+fn short_help_has_one_example() {
+    for_each_help(unwrapped_parser(), |command, short, _| {
+        let shown: Vec<&str> =
+            short.lines().filter_map(|line| line.strip_prefix("Example:    ")).collect();
+        assert!(
+            matches!(shown[..], [line] if command.examples.iter().any(|(own, _)| *own == line)),
+            "{}: add an example of at most 68 characters:\n{short}",
+            command.name
+        );
+    });
+}
+
+#[test]
+fn only_the_top_page_describes_the_global_options() {
+    for_each_help(unwrapped_parser(), |command, _, long| {
+        let is_top = command.name == "klog";
+        assert_eq!(long.contains("Connect through a SOCKS5 proxy"), is_top, "{long}");
+        assert_eq!(long.contains("'klog --help' describes these options"), !is_top, "{long}");
+    });
+}
+
+#[test]
+fn cluster_lists_its_subcommands_under_headings() {
+    for_each_help(unwrapped_parser(), |command, short, long| {
+        if command.name != "cluster" {
+            return;
+        }
+        for page in [short, long] {
+            for child in &command.subcommands {
+                let heading = format!("{}:\n", child.heading.unwrap());
+                let section = page.split("\n\n").find(|text| text.starts_with(&heading)).unwrap();
+                assert!(section.contains(&format!("\n  {} ", child.name)), "{page}");
+            }
+        }
     });
 }
 
@@ -147,6 +185,24 @@ fn usage_errors_are_one_sentence_and_a_hint() {
             "man",
             "the following required arguments were not provided: <DIR>",
             Some("see 'klog man --help'"),
+        ),
+        (
+            "cluster delete",
+            "unrecognized subcommand 'delete'",
+            Some("did you mean 'klog cluster rm'? If not, see 'klog cluster --help'"),
+        ),
+        (
+            "topic rm t",
+            "unrecognized subcommand 'rm'",
+            Some("did you mean 'klog topic delete'? If not, see 'klog topic --help'"),
+        ),
+        (
+            "cluster stop",
+            "the following required arguments were not provided: <N>...",
+            Some(
+                "did you mean 'klog cluster down', which stops the whole cluster? If not, name a \
+                 node, as in 'klog cluster stop 2'",
+            ),
         ),
         ("produce --nope", "unexpected argument '--nope' found", Some("see 'klog produce --help'")),
         ("produce t file", "unexpected argument 'file' found", Some("to read a file, use -l FILE")),

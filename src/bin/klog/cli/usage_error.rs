@@ -8,6 +8,7 @@ use clap::{Arg, ArgMatches, Command};
 use klog::toolkit::ToolError;
 
 use super::help::choices;
+use super::synonyms;
 use crate::args::InvalidValue;
 use crate::command::{Subcommand, value_name};
 use crate::error::{Failure, SilentExit, USAGE};
@@ -21,6 +22,7 @@ pub fn handle(error: &clap::Error, parser: Command, command_name: &str) -> anyho
         error.print()?;
         return Err(SilentExit(USAGE).into());
     }
+    let suggestion = suggestion(error, &parser, command_name);
     if let Some(failure) = invalid_value(error, parser, command_name) {
         return Err(failure.into());
     }
@@ -37,7 +39,18 @@ pub fn handle(error: &clap::Error, parser: Command, command_name: &str) -> anyho
         }
         _ => hint,
     };
-    Err(Failure::usage(message).hint(hint).into())
+    Err(Failure::usage(message).hint(suggestion.unwrap_or(hint)).into())
+}
+
+/// Returns a hint that names the subcommand that was probably meant. clap compares only spellings.
+fn suggestion(error: &clap::Error, parser: &Command, command_name: &str) -> Option<String> {
+    if error.kind() == ErrorKind::MissingRequiredArgument {
+        return synonyms::for_missing_arguments(command_name);
+    }
+    let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let question =
+        synonyms::for_unknown(find_command(parser, command_name)?, command_name, &typed)?;
+    Some(format!("{question} If not, see '{command_name} --help'"))
 }
 
 /// Fails if a positional argument, topic or group is empty, which usually means that a shell
@@ -119,11 +132,12 @@ fn find_arg(
     predicate: impl Fn(&Arg) -> bool,
 ) -> Option<Arg> {
     parser.build();
-    let command = command_name
-        .split(' ')
-        .skip(1)
-        .try_fold(&parser, |command, name| command.find_subcommand(name))?;
-    command.get_arguments().find(|arg| predicate(arg)).cloned()
+    find_command(&parser, command_name)?.get_arguments().find(|arg| predicate(arg)).cloned()
+}
+
+fn find_command<'a>(parser: &'a Command, command_name: &str) -> Option<&'a Command> {
+    let mut names = command_name.split(' ').skip(1);
+    names.try_fold(parser, |command, name| command.find_subcommand(name))
 }
 
 /// Reformats clap's paragraphs as a message and a hint.

@@ -202,6 +202,7 @@ pub fn command() -> Subcommand {
         ])
         .acls(&[(Resource::Cluster, "alter-configs")])
         .scope(Scope::Brokers)
+        .complete_configs(ConfigScope::Broker)
         .subcommands([get_command(), describe_command(), set_command(), unset_command()])
 }
 

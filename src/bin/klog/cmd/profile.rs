@@ -132,6 +132,7 @@ pub fn command() -> Subcommand {
             delete_command(),
         ])
         .complete("name", Names::Profiles)
+        .complete("key", Names::Properties)
 }
 
 fn list_command() -> Subcommand {
@@ -248,7 +249,7 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
     let properties = new_properties(ctx, &client_file, &mut probe)?;
     probe.security.check_files()?;
 
-    Profiles::update(|file| {
+    Profiles::update(out, |file| {
         let is_new = !file.profiles.contains_key(name);
         if is_new && brokers.is_none() {
             return Err(Failure::usage(format!(
@@ -427,7 +428,7 @@ fn insert_property(properties: &mut BTreeMap<String, String>, key: String, value
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let name = args.name.as_str();
-    Profiles::update(|file| {
+    Profiles::update(out, |file| {
         let failure = unknown(file, name);
         let profile = file.profiles.get_mut(name).ok_or(failure)?;
         for (key, _) in args.key.iter().map(|key| args::to_kafka_property((key, ""))) {
@@ -446,7 +447,7 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
 fn set_current(args: UseArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let wanted = args.name.as_deref();
-    Profiles::update(|file| {
+    Profiles::update(out, |file| {
         if let Some(name) = wanted.filter(|name| !file.profiles.contains_key(*name)) {
             return Err(unknown(file, name));
         }
@@ -475,7 +476,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         return print_result(name, "would be deleted", out);
     }
     out.confirm(&format!("Delete profile {name} ({})?", profile.brokers), args.yes)?;
-    Profiles::update(|file| {
+    Profiles::update(out, |file| {
         if file.profiles.remove(name).is_none() {
             return Err(unknown(file, name));
         }

@@ -4,11 +4,19 @@ use klog::client::QuotaOwner;
 use serde::Serialize;
 
 use crate::args;
-use crate::command::{Resource, Scope, Subcommand};
+use crate::command::{Names, Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
+
+const KEYS: &[&str] = &[
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
 
 #[derive(clap::Args)]
 struct EntityArgs {
@@ -114,6 +122,7 @@ pub fn command() -> Subcommand {
         ])
         .acls(&[(Resource::Cluster, "alter-configs")])
         .scope(Scope::Brokers)
+        .complete("limit", Names::Fixed(KEYS))
         .subcommands([list_command(), set_command(), remove_command()])
 }
 

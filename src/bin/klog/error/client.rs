@@ -139,7 +139,8 @@ fn config_mistake(scope: Option<Scope>, name: &str, value: &str) -> Option<Strin
         "commas do not separate configs: pass each KEY=VALUE as its own argument, repeating the \
          flag if there is one (-c a=1 -c b=2)"
     } else if name.ends_with(".ms") && value.contains(char::is_alphabetic) {
-        "the value is in milliseconds, without a unit: 1 hour is 3600000 and 7 days is 604800000"
+        "the value is in milliseconds; on the command line, it can also be a duration such as 90s, \
+         12h or 7d"
     } else {
         return None;
     };
@@ -250,7 +251,7 @@ mod tests {
                 "compact,retention.ms=1",
                 Some("commas do not separate configs"),
             ),
-            (Scope::Topic, "retention.ms", "7d", Some("the value is in milliseconds")),
+            (Scope::Topic, "retention.ms", "7x", Some("the value is in milliseconds")),
             (Scope::Topic, "cleanup.policy", "compact,delete", None),
             (Scope::Broker, "min.insync.replicas", "0", None),
             (Scope::Broker, "ssl.principal.mapping.rules", "RULE:^CN=(.*),OU=x$/$1/", None),

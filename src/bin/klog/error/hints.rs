@@ -11,6 +11,7 @@ pub use klog::toolkit::format::text::shell_quote;
 
 use super::acls::{RequiredAcls, Resource};
 use super::connection;
+use super::spelling::Spelling;
 
 /// Introduces a command that another user must run.
 pub const ASK_ADMIN: &str = "ask an administrator to run";
@@ -55,6 +56,7 @@ pub enum Scope {
 pub struct HintContext {
     /// Every client of the invocation records the causes of its connection failures here.
     pub diagnostics: Diagnostics,
+    pub spelling: Spelling,
     /// The path of every subcommand, such as `topic list`, with its scope.
     scopes: Vec<(String, Scope)>,
     acls: RequiredAcls,

@@ -5,11 +5,17 @@ use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Failure;
+use crate::output::Output;
+
+/// A shorter wait for the lock is not reported.
+const LOCK_NOTICE_AFTER: Duration = Duration::from_secs(1);
 
 /// The contents of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,14 +79,17 @@ impl Profiles {
 
     /// Updates the file atomically. Concurrent readers see the old contents, and concurrent updates
     /// wait for a lock on the directory.
-    pub fn update(change: impl FnOnce(&mut Profiles) -> Result<(), Failure>) -> anyhow::Result<()> {
+    pub fn update(
+        out: Output,
+        change: impl FnOnce(&mut Profiles) -> Result<(), Failure>,
+    ) -> anyhow::Result<()> {
         let path = path()
             .ok_or_else(|| Failure::failed("no_home", "neither XDG_CONFIG_HOME nor HOME is set"))?;
         // Resolve a symlink, for example into a dotfiles repository, so that the rename does not
         // replace it.
         let path = path.canonicalize().unwrap_or(path);
         let dir = path.parent().unwrap_or(Path::new("."));
-        let _lock = lock_dir(dir).with_context(|| dir.display().to_string())?;
+        let _lock = lock_dir(dir, out).with_context(|| dir.display().to_string())?;
         let mut profiles = Profiles::read_from(&path)?;
         change(&mut profiles)?;
         profiles.write(&path).with_context(|| path.display().to_string())
@@ -160,9 +169,18 @@ impl Profiles {
 }
 
 /// Creates the directory and locks it until the returned file is dropped.
-fn lock_dir(dir: &Path) -> std::io::Result<File> {
+fn lock_dir(dir: &Path, out: Output) -> std::io::Result<File> {
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     let file = File::open(dir)?;
+    let notice =
+        format!("waiting for the lock of {}, which is held by another command", dir.display());
+    // Dropping the sender ends the wait. Without the thread, only the notice is lost.
+    let (_waiting, locked) = mpsc::sync_channel::<()>(0);
+    let _ = std::thread::Builder::new().spawn(move || {
+        if locked.recv_timeout(LOCK_NOTICE_AFTER) == Err(RecvTimeoutError::Timeout) {
+            out.info(notice);
+        }
+    });
     file.lock()?;
     Ok(file)
 }

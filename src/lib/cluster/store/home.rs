@@ -23,6 +23,7 @@ use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -30,7 +31,7 @@ use tokio::time::{Instant, sleep};
 use super::{recovery, relocation, staging};
 use crate::client::with_port;
 use crate::cluster::security::credentials;
-use crate::cluster::system::spawn;
+use crate::cluster::system::{process, spawn};
 use crate::cluster::{ClusterError, ClusterState, NodeState, Options, Service};
 use crate::os::{check_not_planted, make_private, replace_file};
 use crate::types::OrderBy as _;
@@ -54,6 +55,12 @@ const NAME_LEN_MAX: usize = 64;
 /// How long to wait for the lock. Slightly longer than the usual upper bound of a start.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(45);
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// A shorter wait for the lock is not reported.
+const LOCK_NOTICE_AFTER: Duration = Duration::from_secs(1);
+
+type LockWaitListener = Box<dyn Fn(&str) + Send + Sync>;
+
+static LOCK_WAIT_LISTENER: OnceLock<LockWaitListener> = OnceLock::new();
 
 /// The directory that holds a cluster's state. It identifies the cluster, and need not exist yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,6 +101,12 @@ impl Drop for FaultsUnlocked<'_> {
     fn drop(&mut self) {
         while self.0.lock().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {}
     }
+}
+
+/// Sets the function that gets a message whenever this process has to wait for a cluster's lock.
+/// Only the first call has an effect.
+pub fn on_lock_wait(listener: impl Fn(&str) + Send + Sync + 'static) {
+    LOCK_WAIT_LISTENER.get_or_init(|| Box::new(listener));
 }
 
 pub fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> ClusterError {
@@ -272,7 +285,8 @@ impl Home {
     ) -> Result<ClusterLock, ClusterError> {
         check_not_planted(&self.dir).map_err(io_error_at(&self.dir))?;
         let path = self.dir.join(LOCK);
-        let deadline = Instant::now() + LOCK_TIMEOUT;
+        let started = Instant::now();
+        let mut has_reported_wait = false;
         loop {
             let unknown =
                 || ClusterError::Unknown { name: self.name(), known: names().unwrap_or_default() };
@@ -307,11 +321,27 @@ impl Home {
             }
 
             drop(file);
-            if Instant::now() >= deadline {
+            if started.elapsed() >= LOCK_TIMEOUT {
                 return Err(ClusterError::Busy { name: self.name(), within: LOCK_TIMEOUT });
+            }
+            if !has_reported_wait && started.elapsed() >= LOCK_NOTICE_AFTER {
+                has_reported_wait = true;
+                self.report_lock_wait();
             }
             sleep(LOCK_RETRY_INTERVAL).await;
         }
+    }
+
+    fn report_lock_wait(&self) {
+        let Some(listener) = LOCK_WAIT_LISTENER.get() else { return };
+        let holder =
+            process::lock_holder(&self.dir.join(LOCK)).or_else(|| process::lock_holder(&self.dir));
+        listener(&format!(
+            "waiting up to {} s for the lock of cluster '{}', which is held by {}",
+            LOCK_TIMEOUT.as_secs(),
+            self.name(),
+            holder.map_or_else(|| "another command".to_owned(), process::describe)
+        ));
     }
 
     /// Reads the state file, adjusting its paths if the directory was copied or moved.

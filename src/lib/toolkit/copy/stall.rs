@@ -76,7 +76,12 @@ impl<'a> StallMonitor<'a> {
     pub fn wait_for_all<T>(&self, wait: impl Future<Output = T>) -> Result<T, ToolError> {
         let began = Instant::now();
         let waited = self.wait_for_some(wait);
-        self.has_warned.set(self.has_warned.get() && began.elapsed() >= WARN_AFTER);
+        if self.has_warned.get() && began.elapsed() < WARN_AFTER {
+            self.has_warned.set(false);
+            if waited.is_ok() {
+                self.reporter.info("recovered: the target responds again");
+            }
+        }
         waited
     }
 }

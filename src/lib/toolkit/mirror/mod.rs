@@ -591,7 +591,11 @@ impl<'a> Mirror<'a> {
                     is_behind = true;
                 }
                 Err(error) => return Err(error),
-                Ok(()) => is_behind = false,
+                Ok(()) if is_behind => {
+                    self.reporter.info("recovered: the mirror saves its checkpoints again");
+                    is_behind = false;
+                }
+                Ok(()) => (),
             }
 
             if self.options.follows && outcome == CopyOutcome::Yielded {

@@ -16,11 +16,11 @@ const FIRST_WINDOW_LEN: i64 = 16;
 const GROWTH: i64 = 16;
 
 /// The result for each partition. `None` means that its range has no record.
-pub(super) type LastRecords = BTreeMap<TopicPartition, Option<LastRecord>>;
+pub(in crate::toolkit) type LastRecords = BTreeMap<TopicPartition, Option<LastRecord>>;
 
 /// Searches non-empty ranges backwards. Leaves out a partition whose range was deleted or truncated
 /// during the search.
-pub(super) async fn find(
+pub(in crate::toolkit) async fn find(
     consumer: &mut Consumer,
     ranges: &Ranges,
     reporter: &dyn Reporter,

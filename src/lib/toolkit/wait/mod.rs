@@ -4,7 +4,7 @@
 //! check sees it done, even if the topic, the records or the group's subscription are gone by then.
 
 mod group;
-mod last_record;
+pub(super) mod last_record;
 mod obligation;
 mod repartition;
 mod topic;

@@ -25,8 +25,8 @@ pub(super) struct Obligation {
 
 /// The last record of a range that a `read_committed` consumer gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct LastRecord {
-    pub(super) offset: Offset,
+pub(in crate::toolkit) struct LastRecord {
+    pub(in crate::toolkit) offset: Offset,
     pub(super) epoch: Option<LeaderEpoch>,
 }
 

@@ -53,7 +53,7 @@ pub struct DefinitionArgs {
     #[arg(long, value_name = "NAMES")]
     without: Vec<String>,
     /// Set a broker config on every node (repeatable)
-    #[arg(long, value_name = "KEY=VALUE")]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = crate::args::config_text)]
     set: Vec<String>,
 }
 

@@ -122,6 +122,7 @@ pub fn command() -> Subcommand {
              Replication and the launcher's own requests never match.",
         )
         .examples(&[
+            ("klog cluster fault add --api Produce --delay 2s", "Slow down all writes"),
             (
                 "klog cluster fault add --api Produce -t orders --error NOT_ENOUGH_REPLICAS \
                  --times 3",
@@ -159,10 +160,13 @@ pub fn command() -> Subcommand {
             "Request faults survive restarts of nodes. 'klog cluster heal' and 'klog cluster \
              down' also remove them.",
         )
-        .examples(&[(
-            "klog cluster fault add --api OffsetCommit --error REBALANCE_IN_PROGRESS --times 1",
-            "Fail the next commit",
-        )])
+        .examples(&[
+            ("klog cluster fault add --api Fetch --disconnect --times 1", "Disconnect a consumer"),
+            (
+                "klog cluster fault add --api OffsetCommit --error REBALANCE_IN_PROGRESS --times 1",
+                "Fail the next commit",
+            ),
+        ])
         .scope(Scope::LocalCluster)
         .subcommands([add, list, remove, clear])
 }

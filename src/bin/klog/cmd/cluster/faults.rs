@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, parse_node_id, runtime, unique_ids};
+use crate::args::duration_or_ms;
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
@@ -45,7 +46,7 @@ struct DelayArgs {
     /// Node ID
     #[arg(value_name = "N", value_parser = parse_node_id)]
     node: BrokerId,
-    /// Delay in milliseconds
+    /// Delay, e.g. 50ms or 2s; a bare number is milliseconds
     #[arg(value_parser = parse_delay)]
     ms: u32,
     #[command(flatten)]
@@ -96,7 +97,7 @@ pub fn delay_command() -> Subcommand {
              broker.session.timeout.ms (1000 in a local cluster), the node repeatedly considers \
              itself isolated.",
         )
-        .examples(&[("klog cluster delay 2 50", "Add 50 ms of latency to node 2")])
+        .examples(&[("klog cluster delay 2 50ms", "Add 50 ms of latency to node 2")])
         .scope(Scope::LocalCluster)
 }
 
@@ -147,10 +148,11 @@ fn delay(args: DelayArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn parse_delay(text: &str) -> Result<u32, Failure> {
-    let ms = text.parse().ok().filter(|ms| *ms <= DELAY_MS_MAX);
-    ms.ok_or_else(|| {
+    let delay = duration_or_ms(text).filter(|delay| delay.subsec_nanos().is_multiple_of(1_000_000));
+    let ms = delay.and_then(|delay| u32::try_from(delay.as_millis()).ok());
+    ms.filter(|ms| *ms <= DELAY_MS_MAX).ok_or_else(|| {
         Failure::usage(format!(
-            "invalid delay: expected a number of milliseconds up to {DELAY_MS_MAX}"
+            "invalid delay: expected at most {DELAY_MS_MAX} milliseconds, as in 50, 50ms or 2s"
         ))
     })
 }

@@ -79,39 +79,66 @@ pub fn command() -> Subcommand {
             ("klog cluster run -- ./my-tests.sh", "Run tests against a temporary cluster"),
             ("klog cluster kill 2", "Simulate a crash of node 2"),
         ])
-        .subcommands([
-            up::command(),
-            run::command(),
-            status::command(),
-            nodes::kill_command(),
-            nodes::pause_command(),
-            nodes::resume_command(),
-            nodes::stop_command(),
-            nodes::start_command(),
-            restart::command(),
-            faults::isolate_command(),
-            faults::partition_command(),
-            faults::delay_command(),
-            corrupt::command(),
-            fault::command(),
-            faults::heal_command(),
-            snapshot::command(),
-            reset::command(),
-            add::command(),
-            decommission::command(),
-            logs::command(),
-            trace::command(),
-            issuer::command(),
-            down::command(),
-            rm::command(),
-            list::command(),
-            info::command(),
-            elect::command(),
-            quorum::command(),
-            unregister::command(),
-        ])
+        .section(
+            "Local clusters",
+            [
+                up::command(),
+                run::command(),
+                status::command(),
+                list::command(),
+                logs::command(),
+                trace::command(),
+                issuer::command(),
+                down::command(),
+                rm::command(),
+            ],
+        )
+        .section(
+            "Nodes and data",
+            [
+                nodes::stop_command(),
+                nodes::start_command(),
+                restart::command(),
+                add::command(),
+                decommission::command(),
+                snapshot::command(),
+                reset::command(),
+            ],
+        )
+        .section(
+            "Faults",
+            [
+                nodes::kill_command(),
+                nodes::pause_command(),
+                nodes::resume_command(),
+                faults::isolate_command(),
+                faults::partition_command(),
+                faults::delay_command(),
+                corrupt::command(),
+                fault::command(),
+                faults::heal_command(),
+            ],
+        )
+        .section(
+            "Any Kafka cluster",
+            [
+                info::command(),
+                elect::command(),
+                quorum::command(),
+                unregister::command(),
+            ],
+        )
         .complete("name", Names::Clusters)
         .complete("cluster", Names::Clusters)
+        .complete("api", Names::Apis)
+        .complete("error", Names::Errors)
+        .complete("unset", Names::Configs(klog::config::Scope::Broker))
+        .complete("sasl", Names::Fixed(&["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]))
+        .complete("with", Names::Fixed(&["registry", "console"]))
+        .complete(
+            "without",
+            Names::Fixed(&["tls", "sasl", "expose", "registry", "registry-authorize", "console"]),
+        )
 }
 
 impl ClusterArgs {

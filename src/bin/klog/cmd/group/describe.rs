@@ -3,13 +3,13 @@
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use klog::client::{GroupKind, GroupMember};
+use klog::client::{GroupKind, GroupMember, Topics};
 use klog::toolkit::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::toolkit::lag::LagSnapshot;
 
 use serde::Serialize;
 
-use super::GroupSelector;
+use super::{GroupSelector, explain_marker_lag};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error;
@@ -163,7 +163,8 @@ pub fn command() -> Subcommand {
     Subcommand::new("describe", "Show members, assignments, committed offsets and lag", run)
         .details(
             "Lag is the last stable offset minus the committed offset. It includes transaction \
-             markers, aborted records and records removed by compaction. Unknown lag is shown as \
+             markers, aborted records and records removed by compaction. On a terminal, a note \
+             says if a small lag consists only of these. Unknown lag is shown as \
              '-', as for an offset past the end of the log. On a terminal, a last table sums the \
              lag by topic and by group; --json has these sums as 'topics' and 'lag'.\n\n\
              For a share group, COMMITTED is the start offset, and lag counts the offsets that \
@@ -182,7 +183,10 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     loop {
         let may_draw = output::clear_screen(out)?;
-        let result = if may_draw { show(&session, &selector, out) } else { Ok(()) };
+        // On a terminal, each frame replaces the last one and must repeat the error.
+        let is_log = !out.json && !io::stdout().is_terminal();
+        let should_show = may_draw && (!is_log || check_reachable(&session));
+        let result = if should_show { show(&session, &selector, out) } else { Ok(()) };
         // Keep watching after an error, because the group may appear later.
         match result {
             Ok(()) => {}
@@ -195,6 +199,20 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
             return Ok(());
         }
         session.block_on(async { tokio::time::sleep(WATCH_INTERVAL).await });
+    }
+}
+
+/// Returns whether a broker responds, and reports the start and the end of an outage.
+fn check_reachable(session: &Session) -> bool {
+    match session.block_on(session.client.metadata(Topics::None)) {
+        Ok(_) => {
+            session.out.end_outage();
+            true
+        }
+        Err(error) => {
+            session.out.outage(&error, format!("{error}; waiting for a broker"));
+            false
+        }
     }
 }
 
@@ -230,6 +248,7 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
             show_totals(&found, &lags, out)?;
         }
     }
+    explain_marker_lag(session, &Vec::from_iter(&found), &lags);
     outcome
 }
 

@@ -5,7 +5,7 @@ use klog::toolkit::groups::fetch_lags;
 use klog::toolkit::lag::TotalLag;
 use serde::Serialize;
 
-use super::GroupSelector;
+use super::{GroupSelector, explain_marker_lag};
 use crate::cmd::topic::Missing;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
@@ -118,16 +118,22 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(found), &out))?;
 
     let mut report = Report::new(out, "groups");
+    let mut listed = Vec::new();
     for (name, group) in described {
         match group {
-            Ok(group) => report.add(GroupRow::new(name, &group.info, group.total_lag(&lags))),
+            Ok(group) => {
+                report.add(GroupRow::new(name, &group.info, group.total_lag(&lags)));
+                listed.push(group);
+            }
             Err(error) => report.fail(GroupKey { group: &name }, error),
         }
     }
     for missing in missing {
         report.fail(GroupKey { group: &missing.name }, missing.failure);
     }
-    report.finish()
+    let outcome = report.finish();
+    explain_marker_lag(&session, &Vec::from_iter(&listed), &lags);
+    outcome
 }
 
 fn list_names(

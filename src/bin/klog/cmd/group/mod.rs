@@ -10,8 +10,12 @@ mod list;
 mod reset;
 mod wait;
 
+use std::io::{self, IsTerminal as _};
+
 use klog::client::ErrorCode;
 use klog::toolkit::groups::{self, GroupState};
+use klog::toolkit::lag::LagSnapshot;
+use klog::toolkit::marker_lag;
 use klog::types::TopicPartition;
 use regex::Regex;
 use serde::Serialize;
@@ -49,6 +53,15 @@ pub fn command() -> Subcommand {
 pub fn unknown(group: &str) -> Failure {
     Failure::failed(UNKNOWN, format!("group '{group}' does not exist"))
         .hint("list groups with 'klog group list'")
+}
+
+/// On a terminal, points out lag that contains no record. That needs fetches, which a script should
+/// not pay for.
+fn explain_marker_lag(session: &Session, groups: &[&GroupState], lags: &LagSnapshot) {
+    let out = session.out;
+    if io::stdout().is_terminal() && !out.json && !out.quiet {
+        session.block_on(marker_lag::explain(&session.client, groups, lags, &out));
+    }
 }
 
 /// Identifies a committed offset in JSON.

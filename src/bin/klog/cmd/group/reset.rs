@@ -86,6 +86,7 @@ pub fn command() -> Subcommand {
         ])
         .acls(&[(Resource::Topic, "read"), (Resource::Group, "read")])
         .complete("topic", Names::Topics)
+        .complete("to", Names::Fixed(&["earliest", "latest"]))
 }
 
 fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {

@@ -129,6 +129,9 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
     // Records that were read before an input error are still delivered.
     let result = sink.close().and(result);
+    if result.is_ok() && tracker.is_clean() && !is_interrupted {
+        out.end_outage();
+    }
 
     if stats.is_incomplete && options.txn.is_none() {
         let message = format!(
@@ -228,6 +231,7 @@ async fn warn_when_stalled(
     let mut previous = None;
     let mut stalled_checks = 0;
     let mut has_warned = false;
+    let mut stored_at_warning = None;
     loop {
         tokio::time::sleep(STALL_CHECK_INTERVAL).await;
         let settled = tracker.settled_if_pending();
@@ -239,6 +243,11 @@ async fn warn_when_stalled(
         stalled_checks = if has_progress { 0 } else { stalled_checks + 1 };
         if has_progress && partition_error.is_none() {
             has_warned = false;
+            // Records that time out are progress too, but do not end the outage.
+            if stored_at_warning.is_some_and(|stored| tracker.stored() > stored) {
+                stored_at_warning = None;
+                out.end_outage();
+            }
             continue;
         }
         if has_warned {
@@ -246,23 +255,24 @@ async fn warn_when_stalled(
         }
 
         let metadata = client.metadata(Topics::None).await;
-        let text = match (metadata, partition_error, setback.last_error()) {
+        let last_error = setback.last_error();
+        let (error, action) = match (&metadata, &partition_error, &last_error) {
             // The stall may have ended during the request.
             _ if !has_progress && tracker.settled_if_pending() != settled => continue,
             (Err(error @ ClientError::NoBroker { .. }), ..) => {
-                format!("{error}; waiting up to {seconds} s for a broker (delivery.timeout.ms)")
+                (error, format!("waiting up to {seconds} s for a broker"))
             }
-            (_, Some(failure), _) => format!(
-                "{failure}; retrying the affected records for up to {seconds} s \
-                 (delivery.timeout.ms)"
-            ),
+            (_, Some(error), _) => {
+                (error, format!("retrying the affected records for up to {seconds} s"))
+            }
             // A leader change also causes errors, but only briefly.
-            (_, None, Some(failure)) if stalled_checks >= STALLED_CHECKS_MIN => {
-                format!("{failure}; retrying for up to {seconds} s (delivery.timeout.ms)")
+            (_, None, Some(error)) if stalled_checks >= STALLED_CHECKS_MIN => {
+                (error, format!("retrying for up to {seconds} s"))
             }
             _ => continue,
         };
-        out.warn(text);
+        out.outage(error, format!("{error}; {action} (delivery.timeout.ms)"));
         has_warned = true;
+        stored_at_warning = Some(tracker.stored());
     }
 }

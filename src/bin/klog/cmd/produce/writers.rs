@@ -113,15 +113,17 @@ impl<'a> TopicWriters<'a> {
             let started = Instant::now();
             let found = self.session.block_on(client.refresh_topic(topic, false));
             let Some(error) = found.as_ref().err().filter(|error| error.is_retriable()) else {
+                if self.outage.is_some() && found.is_ok() {
+                    self.out.end_outage();
+                }
                 self.outage = None;
                 return found;
             };
-            if self.outage.is_none() {
-                self.out.warn(format!(
-                    "{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)",
-                    limit.as_secs()
-                ));
-            }
+            let message = format!(
+                "{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)",
+                limit.as_secs()
+            );
+            self.out.outage(error, message);
             let outage = self.outage.get_or_insert(started..started);
             outage.end = Instant::now();
             if outage.start.elapsed() >= limit {

@@ -15,7 +15,7 @@ use klog::types::visible;
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs};
-use crate::command::{Scope, Subcommand};
+use crate::command::{Names, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output;
@@ -360,6 +360,7 @@ fn compatibility_command() -> Subcommand {
             "The levels are NONE, BACKWARD, FORWARD, FULL, BACKWARD_TRANSITIVE, \
              FORWARD_TRANSITIVE and FULL_TRANSITIVE.",
         )
+        .complete("level", Names::Fixed(&klog::registry::COMPATIBILITY_LEVELS))
         .examples(&[
             ("klog schema compatibility orders-value FULL", "Set the level of a subject"),
             (

@@ -23,7 +23,7 @@ pub struct ServeArgs {
     /// Set a Kafka broker config (repeatable)
     ///
     /// Overrides the config file and --env.
-    #[arg(long, value_name = "KEY=VALUE")]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = crate::args::config_text)]
     pub set: Vec<String>,
     /// Node ID [default: 1]
     #[arg(long, value_name = "N")]

@@ -22,7 +22,7 @@ use serde_json::json;
 use tokio::runtime::Builder;
 
 use super::schema::serve::EmbeddedRegistry;
-use crate::command::Subcommand;
+use crate::command::{Names, Subcommand};
 use crate::containers::image::environment::Environment;
 use crate::context::Context;
 use crate::error::Failure;
@@ -53,6 +53,7 @@ struct Ready<'a> {
 
 pub fn command() -> Subcommand {
     Subcommand::new("serve", "Run a broker", run)
+        .complete("log_level", Names::Fixed(&["off", "error", "warn", "info", "debug", "trace"]))
         .details(
             "With no flags, the broker listens on 127.0.0.1:9092 and stores data in ./klog-data. \
              It prints one line with its address to stdout when it is ready. SIGTERM or Ctrl-C \

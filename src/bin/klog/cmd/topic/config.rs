@@ -83,6 +83,7 @@ pub fn command() -> Subcommand {
             "Enable log compaction",
         )])
         .acls(&[(Resource::Topic, "describe alter-configs")])
+        .complete_configs(ConfigScope::Topic)
         .subcommands([
             get_command(),
             set_command(),
@@ -104,7 +105,7 @@ fn get_command() -> Subcommand {
 fn set_command() -> Subcommand {
     Subcommand::new("set", "Set topic configs", |args, ctx| apply(args, ctx, AlterOp::Set))
         .examples(&[(
-            "klog topic config set orders retention.ms=3600000",
+            "klog topic config set orders retention.ms=1h",
             "Retain records for one hour",
         )])
 }

@@ -23,8 +23,9 @@ use std::time::Duration;
 use klog::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
 use klog::toolkit::format::time::now_ms;
 
+pub use self::reassignments::Reassignments;
 pub use self::selector::{Missing, TopicSelector, check_patterns};
-use crate::command::{Scope, Subcommand};
+use crate::command::{Names, Scope, Subcommand};
 use crate::error::Failure;
 
 /// The timeout for requests that only add detail to the output. A missing value is shown as `-`.
@@ -34,12 +35,13 @@ pub fn command() -> Subcommand {
     Subcommand::group("topic", "Create, inspect, alter and delete topics")
         .examples(&[
             (
-                "klog topic create orders -p 6 -c retention.ms=3600000",
+                "klog topic create orders -p 6 -c retention.ms=1h",
                 "Create a topic with six partitions and one hour of retention",
             ),
             ("klog topic list", "List topics with record counts and sizes"),
         ])
         .scope(Scope::Brokers)
+        .complete("config", Names::Configs(klog::config::Scope::Topic))
         .subcommands([
             create::command(),
             list::command(),
