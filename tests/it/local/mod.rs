@@ -2,6 +2,7 @@
 
 mod compose;
 mod data;
+mod health;
 mod membership;
 mod open_clients;
 mod request_faults;

@@ -8,6 +8,7 @@ mod down;
 mod elect;
 mod fault;
 mod faults;
+mod health;
 mod info;
 mod issuer;
 mod list;
@@ -122,6 +123,7 @@ pub fn command() -> Subcommand {
         .section(
             "Any Kafka cluster",
             [
+                health::command(),
                 info::command(),
                 elect::command(),
                 quorum::command(),

@@ -1,0 +1,87 @@
+//! `klog cluster health`: checks the controller, brokers and partitions of any cluster.
+
+mod checks;
+mod observe;
+
+use serde::Serialize;
+
+use self::checks::{Check, Status};
+use self::observe::{BrokerHealth, Observation};
+use crate::command::{Resource, Scope, Subcommand};
+use crate::context::Context;
+use crate::error::{FAILED, SilentExit};
+use crate::output::keys::PartitionKey;
+
+#[derive(clap::Args)]
+struct HealthArgs {
+    /// Exit with 0 if nothing is known to be unhealthy
+    ///
+    /// Use it for a user who may describe only some topics, or may not describe the cluster.
+    #[arg(long)]
+    allow_unknown: bool,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct HealthJson<'a> {
+    status: Status,
+    checks: &'a [Check],
+    brokers: &'a [BrokerHealth],
+    /// The number of partitions that were checked.
+    partitions: usize,
+    offline: Vec<PartitionKey>,
+    under_replicated: Vec<PartitionKey>,
+}
+
+pub fn command() -> Subcommand {
+    Subcommand::new("health", "Check any cluster for missing brokers and replicas", run)
+        .details(
+            "Exits with 1 if there is no controller, a broker is missing or unreachable, or a \
+             partition is offline or under-replicated. A broker is missing if the metadata does \
+             not list it, but it has replicas or is still registered. Kafka before 4.0 cannot \
+             list a stopped broker that has no replicas. A replica that a reassignment is adding \
+             does not make its partition under-replicated.\n\n\
+             It also exits with 1 if the health is unknown. To see everything, the user needs the \
+             right to describe the cluster and all topics.",
+        )
+        .examples(&[
+            ("klog cluster health -b kafka.example:9092", "Check a remote Apache Kafka cluster"),
+            ("klog cluster health --json", "List every affected broker and partition"),
+        ])
+        .acls(&[(Resource::Topic, "describe"), (Resource::Cluster, "describe")])
+        .scope(Scope::Brokers)
+}
+
+fn run(args: HealthArgs, ctx: &Context) -> anyhow::Result<()> {
+    let out = ctx.out;
+    let observed = Observation::fetch(ctx)?;
+    let checks = checks::all(&observed);
+    let status = checks.iter().map(|check| check.status).max().unwrap_or(Status::Unknown);
+
+    if out.json {
+        out.print_json(&HealthJson {
+            status,
+            checks: &checks,
+            brokers: &observed.brokers,
+            partitions: observed.partitions_count,
+            offline: observed.offline.iter().map(PartitionKey::of).collect(),
+            under_replicated: observed.under_replicated.iter().map(PartitionKey::of).collect(),
+        })?;
+    } else {
+        out.print_rows(&checks)?;
+    }
+
+    match status {
+        Status::Healthy => out.info("the cluster is healthy"),
+        Status::Unknown if args.allow_unknown => out.info("no problem was found"),
+        Status::Unknown => {
+            out.warn("the cluster's health is unknown; --allow-unknown accepts that");
+            return Err(SilentExit(FAILED).into());
+        }
+        Status::Unhealthy => {
+            out.warn("the cluster is unhealthy");
+            return Err(SilentExit(FAILED).into());
+        }
+    }
+    Ok(())
+}

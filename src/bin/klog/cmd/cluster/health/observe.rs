@@ -1,0 +1,256 @@
+//! Collects what the brokers report about the cluster, and what they do not reveal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, Topics, concurrently};
+use klog::types::{BrokerId, TopicName, TopicPartition};
+use serde::Serialize;
+
+use crate::cmd::cluster::quorum::fetch_quorum;
+use crate::cmd::topic::Reassignments;
+use crate::context::Context;
+use crate::session::Session;
+
+/// How long one broker may take to respond.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(8);
+/// A name that no ACL is likely to mention. Only a user with rights on all topics may describe it.
+const PROBE_TOPIC: &str = "4f1c9e-klog-health-probe";
+
+/// The state of a cluster, as far as this user can see it.
+pub struct Observation {
+    pub controller: Controller,
+    /// Sorted by id.
+    pub brokers: Vec<BrokerHealth>,
+    pub registrations: Registrations,
+    pub topics_count: usize,
+    pub partitions_count: usize,
+    pub offline: Vec<TopicPartition>,
+    pub under_replicated: Vec<TopicPartition>,
+    pub visibility: Visibility,
+}
+
+pub enum Controller {
+    Active,
+    /// The brokers' metadata may then be outdated.
+    Absent,
+    /// The request for the quorum failed with this error.
+    Unknown(String),
+}
+
+/// Whether the fenced brokers could be listed.
+pub enum Registrations {
+    Listed,
+    Unsupported,
+    Failed(String),
+}
+
+/// Whether the metadata had all topics. Brokers silently omit those that the user may not describe.
+pub enum Visibility {
+    All,
+    /// This many topics exist, but the user may not describe them.
+    Hidden(usize),
+    /// The user lacks the rights to find out.
+    Unverified,
+    /// The metadata of these topics has an error.
+    Undescribed(Vec<String>),
+    /// The search for hidden topics failed with this error.
+    Failed(String),
+}
+
+#[derive(Serialize)]
+pub struct BrokerHealth {
+    pub id: i32,
+    pub address: Option<String>,
+    pub state: BrokerState,
+    /// Why it is not up.
+    pub reason: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum BrokerState {
+    Up,
+    /// The metadata lists it, but it does not respond.
+    Unreachable,
+    /// The metadata does not list it, but it has replicas or is registered.
+    Missing,
+}
+
+impl Observation {
+    pub fn fetch(ctx: &Context) -> anyhow::Result<Observation> {
+        let mut session = Session::open(ctx)?;
+        // This also moves the client away from an isolated broker, whose metadata is stale.
+        let quorum = fetch_quorum(&session);
+        if matches!(quorum, Ok(None)) {
+            // Later requests on the connection would wait behind the one that timed out.
+            session = Session::open(&ctx.quiet())?;
+        }
+        let cluster = session.block_on(session.client.metadata(Topics::All))?;
+        let controller = match quorum {
+            Ok(Some(quorum)) if quorum.leader.is_some() => Controller::Active,
+            Ok(_) => Controller::Absent,
+            Err(_) if cluster.controller.is_none() => Controller::Absent,
+            // With ZooKeeper, there is no quorum to describe and the metadata names the controller.
+            Err(error) if error.is_unsupported() => Controller::Active,
+            Err(error) => Controller::Unknown(error.to_string()),
+        };
+
+        let mut brokers = probe_brokers(&session, &cluster);
+        let up: Vec<BrokerId> = brokers
+            .iter()
+            .filter(|(_, broker)| broker.state == BrokerState::Up)
+            .map(|(id, _)| *id)
+            .collect();
+        add_replica_holders(&mut brokers, &cluster);
+        let registrations = add_fenced(&mut brokers, &session, &up);
+        let visibility = check_visibility(&session, &cluster, &up, &registrations)
+            .unwrap_or_else(|error| Visibility::Failed(error.to_string()));
+
+        let mut observed = Observation {
+            controller,
+            brokers: brokers.into_values().collect(),
+            registrations,
+            topics_count: cluster.topics.len(),
+            partitions_count: 0,
+            offline: Vec::new(),
+            under_replicated: Vec::new(),
+            visibility,
+        };
+        observed.add_partitions(&session, &cluster);
+        Ok(observed)
+    }
+
+    fn add_partitions(&mut self, session: &Session, cluster: &Cluster) {
+        let reassignments = match self.controller {
+            Controller::Absent => Reassignments::default(),
+            Controller::Active | Controller::Unknown(_) => {
+                Reassignments::fetch(session, cluster.topics.values(), BROKER_TIMEOUT)
+            }
+        };
+        for topic in cluster.topics.values() {
+            for partition in &topic.partitions {
+                self.partitions_count += 1;
+                if partition.is_leaderless() {
+                    self.offline.push(topic.tp(partition));
+                }
+                let catching_up = reassignments.catching_up_count(topic, partition);
+                if partition.synced().count() + catching_up < partition.replicas.len() {
+                    self.under_replicated.push(topic.tp(partition));
+                }
+            }
+        }
+    }
+}
+
+type Brokers = BTreeMap<BrokerId, BrokerHealth>;
+
+/// Sends a request to each listed broker. The metadata lists a dead one until its session expires.
+fn probe_brokers(session: &Session, cluster: &Cluster) -> Brokers {
+    let admin = session.client.admin();
+    let probe = async |broker: &BrokerInfo| {
+        let reason = match tokio::time::timeout(BROKER_TIMEOUT, admin.features(broker.id)).await {
+            Ok(Ok(_)) => None,
+            Ok(Err(error)) if error.is_unsupported() => None,
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some(format!("no response within {} s", BROKER_TIMEOUT.as_secs())),
+        };
+        let state = if reason.is_some() { BrokerState::Unreachable } else { BrokerState::Up };
+        let address = Some(broker.address.clone());
+        (broker.id, BrokerHealth { id: broker.id.get(), address, state, reason })
+    };
+    session.block_on(concurrently(cluster.brokers.values().map(probe))).into_iter().collect()
+}
+
+fn add_replica_holders(brokers: &mut Brokers, cluster: &Cluster) {
+    let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
+    for id in partitions.flat_map(|partition| &partition.replicas) {
+        brokers.entry(*id).or_insert_with(|| missing(*id, None, "it still has replicas"));
+    }
+}
+
+fn add_fenced(brokers: &mut Brokers, session: &Session, up: &[BrokerId]) -> Registrations {
+    let mut registrations = Registrations::Failed("no broker responds".to_owned());
+    // An isolated broker does not know who was fenced, and an upgrade mixes versions.
+    let admin = session.client.admin().within(BROKER_TIMEOUT);
+    for listed in session.block_on(concurrently(up.iter().map(|id| admin.fenced_brokers(*id)))) {
+        let fenced = match (listed, &registrations) {
+            (Ok(Some(fenced)), _) => fenced,
+            (Ok(None) | Err(_), Registrations::Listed) => continue,
+            (Ok(None), _) => {
+                registrations = Registrations::Unsupported;
+                continue;
+            }
+            (Err(error), _) => {
+                registrations = Registrations::Failed(error.to_string());
+                continue;
+            }
+        };
+        registrations = Registrations::Listed;
+        for BrokerInfo { id, address, .. } in fenced {
+            brokers.insert(id, missing(id, Some(address), "it is registered, but fenced"));
+        }
+    }
+    registrations
+}
+
+fn missing(id: BrokerId, address: Option<String>, reason: &str) -> BrokerHealth {
+    let reason = Some(reason.to_owned());
+    BrokerHealth { id: id.get(), address, state: BrokerState::Missing, reason }
+}
+
+/// Looks for topics that the metadata omitted. The log directories name all topics of a broker,
+/// whatever the ACLs of those topics say.
+fn check_visibility(
+    session: &Session,
+    cluster: &Cluster,
+    up: &[BrokerId],
+    registrations: &Registrations,
+) -> Result<Visibility, ClientError> {
+    let is_deleted = |code: &ErrorCode| {
+        matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+    };
+    let failed = cluster.failed.iter().filter(|(_, code)| !is_deleted(code));
+    let failed: Vec<String> = failed.map(|(name, code)| format!("{name} ({code})")).collect();
+    if !failed.is_empty() {
+        return Ok(Visibility::Undescribed(failed));
+    }
+
+    let admin = session.client.admin().within(BROKER_TIMEOUT);
+    let (dirs, errors) = session.block_on(admin.describe_log_dirs())?;
+    let has_listed = |id: &BrokerId| dirs.iter().any(|dir| dir.broker == *id);
+    // Every broker has a log directory, and lists none if the user may not describe the cluster.
+    let is_denied = |id: &BrokerId| match errors.get(id) {
+        Some(error) => error.code() == Some(ErrorCode::ClusterAuthorizationFailed),
+        None => !has_listed(id),
+    };
+    if up.iter().any(is_denied) {
+        return Ok(Visibility::Unverified);
+    }
+
+    // A directory can also hold a topic that was just created or deleted.
+    let stored = dirs.iter().flat_map(|dir| &dir.partitions).map(|replica| &replica.tp.topic);
+    let omitted = BTreeSet::from_iter(stored.filter(|name| !cluster.topics.contains_key(*name)));
+    let hidden = count_denied(session, &Vec::from_iter(omitted.into_iter().cloned()))?;
+    if hidden > 0 {
+        return Ok(Visibility::Hidden(hidden));
+    }
+
+    // Otherwise a hidden topic can be only on a broker that did not list its directories.
+    let has_seen_all =
+        matches!(registrations, Registrations::Listed) && cluster.brokers.keys().all(has_listed);
+    if has_seen_all || count_denied(session, &[TopicName::new(PROBE_TOPIC)?])? == 0 {
+        Ok(Visibility::All)
+    } else {
+        Ok(Visibility::Unverified)
+    }
+}
+
+/// Returns how many of these topics the user may not describe.
+fn count_denied(session: &Session, topics: &[TopicName]) -> Result<usize, ClientError> {
+    if topics.is_empty() {
+        return Ok(0);
+    }
+    let cluster = session.block_on(session.client.metadata(Topics::Named(topics)))?;
+    Ok(cluster.failed.values().filter(|code| **code == ErrorCode::TopicAuthorizationFailed).count())
+}
