@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use comfy_table::{Table, presets};
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 /// The headers of the columns whose values are generated, and are compared more often than typed.
@@ -19,9 +20,9 @@ const ID_WIDTH_MIN: usize = 12;
 const ID_TAIL_WIDTH: usize = 6;
 /// Text is not wrapped to less than this.
 const TEXT_WIDTH_MIN: usize = 20;
-/// The spaces before each line.
+/// The spaces that comfy-table puts before each line.
 const MARGIN: &str = " ";
-/// The spaces between two columns.
+/// The spaces that it puts between two columns.
 const GAP: &str = "  ";
 
 /// The lines of a table.
@@ -80,30 +81,20 @@ impl Layout {
     fn add_table(&mut self, columns: &[&Column<'_>], width: usize) {
         let widths = narrow(columns, width);
         let sized = || columns.iter().zip(widths.iter().copied());
-        let headers: Option<Vec<Vec<String>>> =
-            sized().map(|(column, width)| Some(wrap(column.header.as_ref()?, width))).collect();
+        let mut table = Table::new();
+        table.load_style(presets::NOTHING);
+        let headers: Option<Vec<String>> = sized()
+            .map(|(column, width)| Some(wrap(column.header.as_ref()?, width).join("\n")))
+            .collect();
         if let Some(headers) = headers {
-            self.add_row(&headers, &widths);
+            table.set_header(headers);
         }
         for row in 0..columns[0].cells.len() {
-            let cells: Vec<_> = sized().map(|(column, width)| column.lines(row, width)).collect();
-            self.add_row(&cells, &widths);
+            table.add_row(sized().map(|(column, width)| column.lines(row, width).join("\n")));
         }
-        self.has_shortened_ids |= sized().any(|(column, width)| column.shortens_ids_at(width));
-    }
 
-    /// `cells` has the lines of each cell.
-    fn add_row(&mut self, cells: &[Vec<String>], widths: &[usize]) {
-        for number in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
-            let mut line = MARGIN.to_owned();
-            for (cell, width) in cells.iter().zip(widths) {
-                let text = cell.get(number).map_or("", String::as_str);
-                line += text;
-                line += &" ".repeat(width.saturating_sub(text.width()));
-                line += GAP;
-            }
-            self.lines.push(line.trim_end().to_owned());
-        }
+        self.lines.extend(table.lines().map(|line| line.trim_end().to_owned()));
+        self.has_shortened_ids |= sized().any(|(column, width)| column.shortens_ids_at(width));
     }
 }
 
