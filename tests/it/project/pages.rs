@@ -121,11 +121,15 @@ fn man_pages_render_without_warnings() {
 }
 
 /// The input before the tab key, and the last argument after completion.
-const COMPLETED: [(&str, &str); 24] = [
+const COMPLETED: [(&str, &str); 28] = [
     ("klog prod", "produce"),
     ("klog produce --partitione", "--partitioner"),
     ("klog consume --isolation un", "uncommitted"),
     ("klog consume --isolation=un", "--isolation=uncommitted"),
+    ("klog produce -z zs", "zstd"),
+    ("klog topic create t -c clean", "cleanup.policy="),
+    ("klog topic config set t cleanup.policy=co", "cleanup.policy=compact"),
+    ("klog cluster fault add --error NOT_COO", "NOT_COORDINATOR"),
     ("klog topic l", "list"),
     ("klog topic ls --nam", "--names"),
     ("klog consume ord", "orders"),

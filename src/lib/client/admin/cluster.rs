@@ -13,9 +13,11 @@ use crate::host::JoinSet;
 use crate::types::{BrokerId, OrderBy as _, TopicPartition};
 use crate::wire::api::Api;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
-use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
+use crate::wire::api::k60_describe_cluster::{DescribeClusterRequest, ResponseBroker};
 
 const CORDON_TIMEOUT: Duration = Duration::from_secs(2);
+/// The first version of DescribeCluster that can list fenced brokers.
+const FENCED_BROKERS_VERSION: i16 = 2;
 
 /// A cluster as one broker describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,21 +82,33 @@ impl Admin {
             response => response?,
         };
 
-        let broker = |b: crate::wire::api::k60_describe_cluster::ResponseBroker| {
-            Some(BrokerInfo {
-                id: BrokerId::new(b.broker_id)?,
-                address: address(&b.host, b.port),
-                rack: b.rack,
-            })
-        };
         let mut brokers: Vec<BrokerInfo> =
-            response.brokers.into_iter().filter_map(broker).collect();
+            response.brokers.into_iter().filter_map(broker_info).collect();
         brokers.order_by_key(|broker| broker.id);
         Ok(ClusterInfo {
             id: response.cluster_id,
             controller: BrokerId::new(response.controller_id),
             brokers,
         })
+    }
+
+    /// Returns the brokers that are registered but fenced, as after a crash or a shutdown
+    /// (KIP-1073). Returns `None` if `broker`, which gets the request, is too old to list them.
+    pub async fn fenced_brokers(
+        &self,
+        broker: BrokerId,
+    ) -> Result<Option<Vec<BrokerInfo>>, ClientError> {
+        let apis = self.supported_apis(broker).await?;
+        if apis.get(&Api::DescribeCluster).is_none_or(|(_, max)| *max < FENCED_BROKERS_VERSION) {
+            return Ok(None);
+        }
+        let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
+        let call = self.client.request(Target::Broker(broker), &request);
+        let response = call.total_timeout(self.timeout).send().await?;
+        let what = || "DescribeCluster".to_owned();
+        ClientError::check(what, response.error_code, response.error_message)?;
+        let fenced = response.brokers.into_iter().filter(|broker| broker.is_fenced);
+        Ok(Some(fenced.filter_map(broker_info).collect()))
     }
 
     /// Like [`Client::metadata`](crate::client::Client::metadata), but lists only live brokers.
@@ -192,6 +206,14 @@ impl Admin {
         let cordoned = join_all(brokers.into_iter().map(check)).await;
         cordoned.into_iter().flatten().collect()
     }
+}
+
+fn broker_info(broker: ResponseBroker) -> Option<BrokerInfo> {
+    Some(BrokerInfo {
+        id: BrokerId::new(broker.broker_id)?,
+        address: address(&broker.host, broker.port),
+        rack: broker.rack,
+    })
 }
 
 fn from_metadata(cluster: Arc<Cluster>) -> ClusterInfo {

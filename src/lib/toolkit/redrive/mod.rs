@@ -21,7 +21,7 @@ use super::range_reader::{RangeEvent, RangeReader, Ranges};
 use super::{Endpoint, Reporter, ToolError, ToolErrorKind, offsets};
 use crate::client::{Consumer, ConsumerRecord, Fetched, Isolation, TopicInfo};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
-use headers::ErrorHeaders;
+pub(crate) use headers::{ErrorHeaders, is_error_header};
 pub use headers::{binary_number, is_dead_letter};
 pub use ledger::LEDGER_PREFIX;
 use ledger::OffsetSet;
@@ -167,7 +167,7 @@ fn remove_letters(selected: &mut [OffsetSet], letters: &[LetterId]) -> u64 {
 
 /// Returns whether a topic holds the state of a broker, a registry or klog. A redrive neither
 /// copies from nor writes to such a topic.
-fn is_reserved(name: &TopicName) -> bool {
+pub(crate) fn is_reserved(name: &TopicName) -> bool {
     name.as_str().starts_with("__") || name.as_str() == "_schemas"
 }
 
