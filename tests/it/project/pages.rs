@@ -1,7 +1,9 @@
-//! The committed man pages, completions and config reference match the declarations in the code.
+//! The committed man pages, completions and reference tables match the declarations in the code.
 //! `UPDATE_EXPECT=1` rewrites them.
 
+mod client_properties;
 mod configuration;
+mod markdown;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,30 +1,12 @@
-//! Generates the tables of `docs/configuration.md` from the config keys and client properties.
+//! Generates the tables of `docs/configuration.md` from the config keys.
 
-use std::fs;
-use std::path::Path;
-
-use klog::client::{CONNECT_PROPERTIES, PROPERTIES};
 use klog::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
-use klog::registry::RegistryProperty;
 
-/// The text above this line is edited in the page itself.
-const MARKER: &str = "<!-- Generated from here on. To update: UPDATE_EXPECT=1 cargo test --test it project::pages -->\n";
+use super::markdown::{check_generated, code, escape, heading, row};
 
 #[test]
 fn config_reference_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
-    let page = fs::read_to_string(&path).unwrap();
-    let (intro, _) = page.split_once(MARKER).expect("the page has the marker line");
-    let expected = format!("{intro}{MARKER}{}", tables());
-    if std::env::var_os("UPDATE_EXPECT").is_some() {
-        fs::write(&path, expected).unwrap();
-    } else {
-        assert!(
-            page == expected,
-            "{} is stale: UPDATE_EXPECT=1 cargo test --test it project::pages",
-            path.display()
-        );
-    }
+    check_generated("docs/configuration.md", &tables());
 }
 
 fn tables() -> String {
@@ -37,28 +19,7 @@ fn tables() -> String {
         text.push_str(&heading(title, &["Key", "Description", "Values", "Default", column]));
         text.extend(keys(scope).map(key_row));
     }
-    text.push_str(&heading("Client properties", &["Property", "Values"]));
-    text.extend(
-        PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])),
-    );
-    text.extend(
-        CONNECT_PROPERTIES
-            .iter()
-            .map(|property| row(&[code(property.key), escape(property.expects)])),
-    );
-    text.extend(
-        RegistryProperty::all()
-            .map(|property| row(&[code(&property.key), escape(property.expects)])),
-    );
     text
-}
-
-fn heading(title: &str, columns: &[&str]) -> String {
-    format!("\n## {title}\n\n| {} |\n|{}\n", columns.join(" | "), "---|".repeat(columns.len()))
-}
-
-fn row(cells: &[String]) -> String {
-    format!("| {} |\n", cells.join(" | "))
 }
 
 fn key_row(key: &Key) -> String {
@@ -99,15 +60,6 @@ fn valid_values(key: &Key) -> String {
     }
 }
 
-fn code(text: &str) -> String {
-    format!("`{text}`")
-}
-
 fn code_list(items: impl Iterator<Item = &'static str>) -> String {
     items.map(code).collect::<Vec<_>>().join(", ")
-}
-
-/// Escapes plain text for a Markdown table cell.
-fn escape(text: &str) -> String {
-    text.replace('|', r"\|").replace('*', r"\*").replace('<', r"\<").replace("__", r"\_\_")
 }
