@@ -1,6 +1,8 @@
 //! Runs the shell examples of the README and `docs/`, and checks their flags and links.
 //! CONTRIBUTING.md describes the markers.
 
+mod completeness;
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
@@ -28,8 +30,12 @@ static ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
 
 #[test]
 fn examples_run_and_print_what_is_shown() {
+    let pages = match std::env::var("KLOG_DOC_PAGES") {
+        Ok(names) => names.split(',').map(|name| Path::new(REPO).join(name)).collect(),
+        Err(_) => manual(),
+    };
     let mut failed = Vec::new();
-    for path in manual() {
+    for path in pages {
         // A thread per page, so that one run reports every broken page.
         let page = Page::read(&path);
         if thread::Builder::new()
@@ -84,6 +90,7 @@ fn relative_links_resolve() {
     let others = [
         "CHANGELOG.md",
         "CONTRIBUTING.md",
+        "benches/compare/README.md",
         "examples/fixture/README.md",
         "tests/conformance/README.md",
     ];
@@ -129,16 +136,23 @@ fn packaged_pages_link_only_to_packaged_files() {
 /// The README and every page under `docs/`.
 fn manual() -> Vec<PathBuf> {
     let mut pages = vec![Path::new(REPO).join("README.md")];
-    let mut pending = vec![Path::new(REPO).join("docs")];
+    pages.extend(files_under("docs", "md"));
+    pages
+}
+
+/// The files with an extension, at any depth under a directory of the repository, sorted by path.
+fn files_under(dir: &str, extension: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    let mut pending = vec![Path::new(REPO).join(dir)];
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             pending.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
-        } else if path.extension().is_some_and(|extension| extension == "md") {
-            pages.push(path);
+        } else if path.extension().is_some_and(|found| found == extension) {
+            files.push(path);
         }
     }
-    pages.sort();
-    pages
+    files.sort();
+    files
 }
 
 /// The first subcommand or flag in `arguments` that `--help-json` does not list.
