@@ -266,7 +266,7 @@ check('platformatic', 'admin: topics, configs, offsets, delete records, partitio
   const a = new Admin(base())
   try {
     yes((await a.listTopics()).includes(t))
-    const p = new Producer({ ...base() })
+    const p = new Producer({ ...base(), acks: -1 })
     await p.send({ messages: Array.from({ length: 30 }, (_, i) => ({ topic: t, partition: 0, value: Buffer.from('v' + i) })) })
     await p.close()
     const at = async ts => Number((await a.listOffsets({ topics: [{ name: t, partitions: [{ partitionIndex: 0, timestamp: ts }] }] }))[0].partitions[0].offset)
