@@ -438,6 +438,16 @@ impl Connection {
         self.state.last_read.advance(Duration::from_millis(ms));
     }
 
+    /// Closes the connection if a request whose caller gave up has had no progress for
+    /// `request.timeout.ms`. Callers with shorter deadlines would otherwise keep a silent
+    /// connection in use for ever.
+    pub(super) fn close_if_stalled(&self) {
+        let Some(last_progress) = self.state.last_progress_of_abandoned() else { return };
+        if last_progress.elapsed() >= self.request_timeout {
+            self.close("a request timed out");
+        }
+    }
+
     fn time_out(&self, api: Api, after: Duration) -> ClientError {
         self.close("a request timed out");
         ClientError::Timeout {

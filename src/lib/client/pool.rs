@@ -228,10 +228,11 @@ impl ConnectionSlot {
         if state.address != address {
             *state = SlotState { address: address.clone(), ..SlotState::default() };
         }
-        if let Some(connection) =
-            state.connection.as_ref().filter(|connection| connection.close_reason().is_none())
-        {
-            return Ok(Arc::clone(connection));
+        if let Some(connection) = &state.connection {
+            connection.close_if_stalled();
+            if connection.close_reason().is_none() {
+                return Ok(Arc::clone(connection));
+            }
         }
 
         // A failed attempt counts for all callers that waited for it. With an attempt and a backoff

@@ -33,7 +33,7 @@ pub(super) struct Transport<S> {
 #[derive(Debug, Default)]
 pub(super) struct TransportState {
     /// The requests that await a response, by correlation id.
-    in_flight: Mutex<BTreeMap<i32, oneshot::Sender<Bytes>>>,
+    in_flight: Mutex<BTreeMap<i32, Unanswered>>,
     pub closed: OnceLock<Closed>,
     /// Whether a request without a response was written. Its caller considers it sent, so it must
     /// not be discarded.
@@ -42,6 +42,13 @@ pub(super) struct TransportState {
     /// throttle time.
     pub last_read: AtomicInstant,
     last_write: AtomicInstant,
+}
+
+/// A request whose response has not arrived.
+#[derive(Debug)]
+struct Unanswered {
+    response: oneshot::Sender<Bytes>,
+    written_at: Arc<OnceLock<Instant>>,
 }
 
 /// Why a connection was closed.
@@ -121,6 +128,16 @@ impl TransportState {
         written_at.unwrap_or_else(|| self.last_write.get()).max(self.last_read.get())
     }
 
+    /// Returns when the oldest request last saw progress, if its caller has stopped waiting.
+    pub fn last_progress_of_abandoned(&self) -> Option<Instant> {
+        let in_flight = lock(&self.in_flight);
+        let (_, oldest) = in_flight.first_key_value()?;
+        if !oldest.response.is_closed() {
+            return None;
+        }
+        Some(self.last_progress(oldest.written_at.get().copied()))
+    }
+
     /// Marks the connection as closed, and fails the requests in flight by dropping their senders.
     /// The first reason is kept.
     pub fn close(&self, reason: String, cause: Option<ConnectFailure>) {
@@ -178,7 +195,8 @@ async fn write_requests(
     {
         let mut on_written = None;
         if expects_response {
-            lock(&state.in_flight).insert(correlation_id, response);
+            let request = Unanswered { response, written_at: Arc::clone(&written_at) };
+            lock(&state.in_flight).insert(correlation_id, request);
         } else {
             state.has_unacknowledged.store(true, Ordering::Relaxed);
             on_written = Some(response);
@@ -231,9 +249,9 @@ async fn read_responses(
                 "received a response with unexpected correlation id {correlation_id}"
             ))
         };
-        let sender = lock(&state.in_flight).remove(&correlation_id).ok_or_else(unexpected)?;
+        let request = lock(&state.in_flight).remove(&correlation_id).ok_or_else(unexpected)?;
         // The caller may have stopped waiting.
-        drop(sender.send(frame));
+        drop(request.response.send(frame));
     }
 }
 

@@ -278,9 +278,8 @@ impl Fetcher {
                 () = self.wait(until) => {
                     let refreshed = self.refresh();
                     fresh.extend(refreshed);
-                    // An ISR change leaves the fetch as it is. A separate one would only wait
-                    // behind this node's requests to the controller, if that is the leader, and
-                    // stall the other partitions.
+                    // An ISR change leaves the fetch as it is. A separate one would only delay
+                    // the other partitions.
                     fresh.retain(|key| self.has_unsent_fetch(key));
                     repeat_at = None;
                     if !fresh.is_empty() {
@@ -336,12 +335,7 @@ impl Fetcher {
             &FetchLimits { bytes_max: limits.bytes_max.min(limits.partition_bytes_max), ..limits },
         );
         // An error can be ignored here, because the delayed fetch fails too.
-        let calling = self.replicator.peers.call(
-            self.leader,
-            PeerConnectionClass::Control,
-            FETCH_VERSION,
-            &request,
-        );
+        let calling = self.replicator.peers.call_replica(self.leader, FETCH_VERSION, &request);
         let Ok(called) = tokio::time::timeout(IMMEDIATE_FETCH_TIMEOUT, calling).await else {
             return false;
         };
@@ -499,7 +493,7 @@ impl Fetcher {
             let response = self
                 .replicator
                 .peers
-                .call(self.leader, PeerConnectionClass::Control, LIST_OFFSETS_VERSION, &request)
+                .call_replica(self.leader, LIST_OFFSETS_VERSION, &request)
                 .await
                 .ok()?;
             let result = response.topics.into_iter().next()?.partitions.into_iter().next()?;

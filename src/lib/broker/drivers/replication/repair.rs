@@ -14,7 +14,6 @@ use crate::broker::runtime::supervisor::joined;
 use crate::broker::storage::partition::{Partition, PartitionSet};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::{FileOperation, Notice};
-use crate::client::peer::PeerConnectionClass;
 use crate::host::JoinSet;
 use crate::log::{DamageReport, Log, PeerRead, RepairError, RepairStage};
 use crate::types::{BrokerId, Clock as _, Offset};
@@ -163,11 +162,7 @@ impl Replicator {
         from: Offset,
     ) -> Option<PeerRead> {
         let request = FetchRequest::for_repair(partition.tp(), partition.topic_id(), from);
-        let response = self
-            .peers
-            .call(peer, PeerConnectionClass::Control, FETCH_VERSION, &request)
-            .await
-            .ok()?;
+        let response = self.peers.call_replica(peer, FETCH_VERSION, &request).await.ok()?;
         let read = response.responses.into_iter().next()?.partitions.into_iter().next()?;
         let batches = read.records.bytes().cloned().unwrap_or_default();
         match ErrorCode::from(read.error_code) {

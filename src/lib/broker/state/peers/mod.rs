@@ -31,6 +31,8 @@ use crate::client::peer::{
     FaultGate, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
     Secret, connect_to,
 };
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -319,6 +321,21 @@ impl Peers {
         request: &R,
     ) -> Result<R::Response, PeerError> {
         self.call_on((to, PeerConnectionClass::Forward, Some(R::API)), version, request).await
+    }
+
+    /// Like [`Peers::call`], for a replica's request that the peer does not delay. It waits neither
+    /// behind a delayed fetch, nor behind requests to a slow controller on the same node.
+    pub(crate) async fn call_replica<R: ApiRequest>(
+        &self,
+        to: BrokerId,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, PeerError> {
+        #[cfg(test)]
+        if PlantedBug::ExtraFetchAfterIsrChange.is_planted() {
+            return self.call_on((to, PeerConnectionClass::Control, None), version, request).await;
+        }
+        self.call_on((to, PeerConnectionClass::Control, Some(R::API)), version, request).await
     }
 
     async fn call_on<R: ApiRequest>(

@@ -1,5 +1,5 @@
-//! Inter-broker connections that stay open and carry nothing: each is replaced, and a request that
-//! it delivers late has no effect.
+//! Connections that stay open and carry nothing: each is replaced, and a request that it delivers
+//! late has no effect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker::Node;
+use crate::client::ConfigResource;
 use crate::client::peer::{PeerConnectionClass, PeerError};
 use crate::controller::Resource;
 use crate::host::simulated::Machine;
@@ -31,7 +32,7 @@ use super::steps::{
     Attempts, MARGIN, PATIENCE, TOPIC, assert_within, create_known_topic, node, others,
     wait_for_log,
 };
-use super::{check, controller_and_others};
+use super::{check, controller_and_others, create_topic};
 
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(2);
 const TRANSACTIONAL_ID: &str = "worker-1";
@@ -128,6 +129,53 @@ fn request_that_its_caller_gave_up_is_retried_on_a_new_connection() {
         retried.expect("does not wait for the old connection").expect("has a new connection");
         let texts = ["connection to node 2 for transaction verification"];
         wait_for_log(&world, Machine(1), &texts).await;
+    });
+}
+
+/// A slow controller has the same effect on the follower's connection for its requests.
+#[test]
+fn new_partition_is_fetched_while_requests_to_the_controller_wait() {
+    let plan = || two_nodes().with("replica.socket.timeout.ms", 30_000);
+    check(plan, |world| async move {
+        start(&world).await;
+        let (leader, others) = controller_and_others(&world);
+        let follower = others[0];
+        let known = connections(follower, leader);
+        let caller = node(&world, follower);
+        let opening = follower.spawn(async move {
+            let request = ApiVersionsRequest::default();
+            caller.peers.call(id_of(leader), PeerConnectionClass::Control, 0, &request).await
+        });
+        opening.await.expect("no panic").expect("opens a connection");
+        let control = only_new_connection(follower, leader, &known);
+        create_known_topic(&world, &[leader, follower]).await;
+        let client = RawClient::connect(leader).await;
+        assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "before").await, ErrorCode::None);
+
+        silence(&[control]);
+        create_topic(&world, "new", &[&[leader, follower]]).await;
+        sleep(ROUND_TRIP_MAX).await;
+        let produced = timeout(ROUND_TRIP_MAX, client.produce(ACKS_ALL, NO_TIMEOUT_MS, "after"));
+        assert_eq!(produced.await, Ok(ErrorCode::None));
+    });
+}
+
+#[test]
+fn client_replaces_a_silent_connection_on_which_every_caller_gives_up_early() {
+    let plan = || Plan::without_faults(1);
+    check(plan, |world| async move {
+        start(&world).await;
+        let admin = world.connect().await.admin();
+        let broker = [ConfigResource::broker(id_of(Machine(1)))];
+        admin.describe_configs(&broker, false).await.expect("opens a connection");
+
+        let all: Vec<SocketId> = network::connections().into_iter().map(|(id, ..)| id).collect();
+        silence(&all);
+        let silenced_at = Instant::now();
+        let request_timeout = world.plan.timeouts.request;
+        while timeout(request_timeout / 3, admin.describe_configs(&broker, false)).await.is_err() {
+            assert_within(silenced_at, request_timeout);
+        }
     });
 }
 
