@@ -124,6 +124,11 @@ impl Injection {
         }
     }
 
+    /// Draws a fault that prefers the controller, and lasts for `duration`.
+    pub fn draw_long(fault: Fault, nodes_count: u8, duration: Duration) -> Injection {
+        Injection { duration, prefers_controller: true, ..Injection::draw(fault, nodes_count) }
+    }
+
     /// Draws a machine that stays slow. Every other fault then meets a cluster under stress.
     pub fn draw_lasting(fault: Fault, nodes_count: u8) -> Injection {
         Injection {

@@ -99,7 +99,24 @@ impl Plan {
             plan.injections.clear();
             plan.lasting = Some(Injection::draw_lasting(fault, nodes_count));
         }
+        if chance(4) {
+            plan.overload_controllers();
+        }
         plan
+    }
+
+    /// Replaces the faults with elections, during which one controller is slow to decide. It can
+    /// then lose its role and regain it within one decision, which mixed faults rarely cause.
+    fn overload_controllers(&mut self) {
+        self.nodes_count = 3;
+        self.voters_count = 3;
+        let election = self.timeouts.election;
+        let churn = Injection::draw_long(Fault::ControllerChurn, self.nodes_count, 16 * election);
+        self.injections = vec![churn; INJECTIONS_COUNT];
+        self.faults_at_once = 1;
+        self.lasting = None;
+        self.operations = vec![Operation::CreateOrDeleteTopic];
+        self.workloads = vec![Workload::Records];
     }
 
     /// A plan for a script, in which all nodes vote.

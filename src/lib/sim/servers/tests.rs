@@ -15,7 +15,7 @@ const DEFAULT_SEEDS: Range<u64> = 0..12;
 
 /// Each bug, the invariant that it must violate, and a seed that finds it.
 const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
-    (PlantedBug::UnfencedProposal, Invariant::SameMetadata, 520),
+    (PlantedBug::UnfencedProposal, Invariant::SameMetadata, 175),
     (PlantedBug::SilentConnectionKept, Invariant::Liveness, 2),
     (PlantedBug::HandoverMissed, Invariant::Containment, 174),
     (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 243),
