@@ -1,5 +1,10 @@
 //! Filters and projects records with a jq expression.
 
+mod demand;
+mod input;
+#[cfg(test)]
+mod tests;
+
 use std::fmt;
 
 use jaq_core::data::JustLut;
@@ -7,18 +12,25 @@ use jaq_core::load::{self, Arena, File, Loader};
 use jaq_core::{Compiler, Ctx, Filter, RunPtr, Vars, native};
 use jaq_json::{Num, Rc, Val};
 
-use super::jsonl::{self, Embed};
+use self::demand::Demand;
+use super::jsonl::Embed;
 use super::record::RecordView;
 use crate::toolkit::ToolError;
 
 /// Limits the memory for the results of one record, which stops expressions such as `repeat(.)`.
 const RESULTS_BYTES_MAX: usize = 256 << 20;
 
-/// A compiled jq expression. Its input is the record's [`jsonl`] envelope.
+/// A compiled jq expression. Its input is the record's [`jsonl`](super::jsonl) envelope.
 ///
 /// Evaluation is not sandboxed: an expression can read the environment, loop forever or overflow
 /// the stack.
-pub struct JqFilter(Filter<JustLut<Val>>);
+pub struct JqFilter {
+    filter: Filter<JustLut<Val>>,
+    /// The part of the input that decides whether there is a result.
+    needed_to_decide: Demand,
+    /// The part of the input that the results depend on.
+    needed_for_results: Demand,
+}
 
 /// One output of an expression.
 #[derive(Debug)]
@@ -45,7 +57,7 @@ impl JqFilter {
             json_funs.chain([native::run::<JustLut<Val>>(("tojson", native::v(0), tojson))]);
         let compiler =
             Compiler::default().with_funs(jaq_core::funs().chain(jaq_std::funs()).chain(json_funs));
-        compiler.compile(modules).map(JqFilter).map_err(|errors| {
+        let filter = compiler.compile(modules).map_err(|errors| {
             let undefined = errors.iter().flat_map(|(_, undefined)| undefined).next();
             let error = invalid(
                 undefined.map(|(name, kind)| format!("undefined {} '{name}'", kind.as_str())),
@@ -55,33 +67,52 @@ impl JqFilter {
             } else {
                 error
             }
+        })?;
+        Ok(JqFilter {
+            filter,
+            needed_to_decide: Demand::of_expression(code, &Demand::TYPE_ONLY),
+            needed_for_results: Demand::of_expression(code, &Demand::Whole),
         })
     }
 
     /// Returns the results for a record, or the message of a run-time error. No results means that
     /// the record is filtered out.
     pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, String> {
-        let parse = |embed| {
-            let mut envelope = Vec::with_capacity(256 + record.value.map_or(0, <[u8]>::len));
-            jsonl::write(&mut envelope, record, embed);
-            jaq_json::read::parse_single(&envelope)
-        };
-        // jaq rejects unpaired surrogates, so such a value stays a string.
-        self.evaluate(
-            parse(embed).or_else(|_| parse(Embed::Nothing)).map_err(|error| error.to_string())?,
-        )
+        self.run_on(&|demand| input::of_record(record, embed, demand))
     }
 
     /// Like [`JqFilter::run`], for an envelope that is already JSON text.
     pub fn run_json(&self, envelope: &[u8]) -> Result<Vec<JqResult>, String> {
-        self.evaluate(jaq_json::read::parse_single(envelope).map_err(|error| error.to_string())?)
+        self.run_on(&|demand| input::of_json(envelope, demand))
+    }
+
+    /// A search drops most records, so it first builds only what is needed to decide that.
+    fn run_on(
+        &self,
+        build_input: &dyn Fn(&Demand) -> Result<Val, String>,
+    ) -> Result<Vec<JqResult>, String> {
+        if self.needed_to_decide != self.needed_for_results {
+            let input = build_input(&self.needed_to_decide)?;
+            if !self.has_result_or_error(input) {
+                return Ok(Vec::new());
+            }
+        }
+        let input = build_input(&self.needed_for_results)?;
+        self.evaluate(input)
+    }
+
+    fn has_result_or_error(&self, input: Val) -> bool {
+        self.filter.id.run((self.context(), input)).next().is_some()
+    }
+
+    fn context(&self) -> Ctx<'_, JustLut<Val>> {
+        Ctx::<JustLut<Val>>::new(&self.filter.lut, Vars::new([]))
     }
 
     fn evaluate(&self, input: Val) -> Result<Vec<JqResult>, String> {
-        let context = Ctx::<JustLut<Val>>::new(&self.0.lut, Vars::new([]));
         let mut results = Vec::new();
         let mut bytes_len = 0;
-        for result in self.0.id.run((context, input)) {
+        for result in self.filter.id.run((self.context(), input)) {
             let value = result.map_err(|exception| match exception.get_err() {
                 Ok(error) => super::text::excerpt(error.to_string().as_bytes()),
                 Err(_) => "the expression called halt".to_owned(),

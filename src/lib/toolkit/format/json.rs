@@ -40,10 +40,56 @@ impl<'a> Scanner<'a> {
 
     /// Returns the text of the next value. A number at the end of the input counts as complete.
     pub fn value(&mut self) -> Result<&'a [u8], SyntaxError> {
+        self.nested_value(0)
+    }
+
+    /// Like [`Scanner::value`], for a value that is nested in `depth` arrays and objects.
+    #[inline]
+    pub fn nested_value(&mut self, depth: usize) -> Result<&'a [u8], SyntaxError> {
         self.next_token()?;
         let start = self.at;
-        self.skip_value(0)?;
+        self.skip_value(depth)?;
         Ok(&self.input[start..self.at])
+    }
+
+    /// Moves into an object that is nested in `depth` arrays and objects.
+    pub fn enter_object(&mut self, depth: usize) -> Result<(), SyntaxError> {
+        if depth == DEPTH_MAX {
+            return Err(SyntaxError::TooDeep);
+        }
+        self.next_token()?;
+        self.require("an object", |byte| byte == b'{')
+    }
+
+    /// Moves to the value of the object's next member, and returns the quoted name. After the last
+    /// member, moves out of the object and returns `None`.
+    #[inline]
+    pub fn next_member(&mut self, is_first: bool) -> Result<Option<&'a [u8]>, SyntaxError> {
+        if self.next_token()? == b'}' {
+            self.at += 1;
+            return Ok(None);
+        }
+        if !is_first {
+            self.require("a comma or a closing bracket", |byte| byte == b',')?;
+        }
+        self.member_name().map(Some)
+    }
+
+    /// Moves past a member's name and colon, and returns the quoted name.
+    #[inline(always)]
+    fn member_name(&mut self) -> Result<&'a [u8], SyntaxError> {
+        self.next_token()?;
+        let start = self.at;
+        self.skip_string()?;
+        let name = &self.input[start..self.at];
+        self.next_token()?;
+        self.require("a colon", |byte| byte == b':')?;
+        Ok(name)
+    }
+
+    /// Skips whitespace, and returns whether nothing follows it.
+    pub fn is_at_end(&mut self) -> bool {
+        self.next_token().is_err()
     }
 
     #[inline]
@@ -53,7 +99,7 @@ impl<'a> Scanner<'a> {
 
     /// Skips whitespace and returns the next byte without consuming it.
     #[inline]
-    fn next_token(&mut self) -> Result<u8, SyntaxError> {
+    pub fn next_token(&mut self) -> Result<u8, SyntaxError> {
         while self.accept(is_whitespace) {
             self.has_whitespace = true;
         }
@@ -107,10 +153,7 @@ impl<'a> Scanner<'a> {
             }
             is_first = false;
             if close == b'}' {
-                self.next_token()?;
-                self.skip_string()?;
-                self.next_token()?;
-                self.require("a colon", |byte| byte == b':')?;
+                self.member_name()?;
             }
             self.skip_value(depth)?;
         }
@@ -187,7 +230,7 @@ pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
 /// Returns whether `bytes` is exactly one JSON value in UTF-8.
 pub fn is_valid(bytes: &[u8]) -> bool {
     let mut scanner = Scanner::new(bytes);
-    scanner.value().is_ok() && scanner.next_token().is_err() && str::from_utf8(bytes).is_ok()
+    scanner.value().is_ok() && scanner.is_at_end() && str::from_utf8(bytes).is_ok()
 }
 
 /// Splits valid JSON into scalars and single punctuation or whitespace bytes.

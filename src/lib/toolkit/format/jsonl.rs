@@ -20,6 +20,12 @@ pub enum Embed {
     Both,
 }
 
+impl Embed {
+    pub(super) fn includes_value(self) -> bool {
+        matches!(self, Embed::Value | Embed::Both)
+    }
+}
+
 /// Appends the record as one line.
 pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
     out.extend_from_slice(b"{\"topic\":");
@@ -46,7 +52,7 @@ pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
     out.push(b',');
     write_embedded(out, "key", view.key, matches!(embed, Embed::Key | Embed::Both));
     out.push(b',');
-    write_embedded(out, "value", view.value, matches!(embed, Embed::Value | Embed::Both));
+    write_embedded(out, "value", view.value, embed.includes_value());
     write_headers(out, view.headers.iter().map(|header| (header.name, header.value)));
 }
 
@@ -117,11 +123,14 @@ fn write_headers<'h>(
     out.extend_from_slice(b"]}\n");
 }
 
-/// Writes a field as nested JSON if possible. `null` and JSON strings are never nested, because
-/// they would not round-trip.
+/// Returns whether a field is never nested. `null` and JSON strings would not round-trip.
+pub(super) fn stays_text(bytes: &[u8]) -> bool {
+    matches!(bytes.trim_ascii_start().first(), Some(b'n' | b'"'))
+}
+
+/// Writes a field as nested JSON if possible.
 fn write_embedded(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>, embedded: bool) {
-    let is_text = |bytes: &&[u8]| matches!(bytes.trim_ascii_start().first(), Some(b'n' | b'"'));
-    match bytes.filter(|bytes| embedded && !is_text(bytes) && json::is_valid(bytes)) {
+    match bytes.filter(|bytes| embedded && !stays_text(bytes) && json::is_valid(bytes)) {
         Some(text) => {
             out.push(b'"');
             out.extend_from_slice(name.as_bytes());
