@@ -24,7 +24,7 @@ class Sample:
     jit_seconds: float = 0
     peak_mib: float = 0
     stored_bytes: int = 0
-    floor: float = 0
+    reference: float = 0
 
     @property
     def is_warm(self) -> bool:

@@ -40,7 +40,7 @@ class Report:
         print("  ".join(self.rows[-1]), flush=True)
 
     def print_table(self) -> None:
-        heads = ["figure", "unit", self.other, self.subject, "bare store", "limit here", f"{self.subject}/{self.other}", "goal"]
+        heads = ["figure", "unit", self.other, self.subject, "bare store", "reference", f"{self.subject}/{self.other}", "goal"]
         columns = [column for column in zip(heads, *self.rows, strict=True) if any(column[1:])]
         widths = [max(map(len, column)) for column in columns]
         head, *rows = zip(*columns, strict=True)

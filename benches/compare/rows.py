@@ -5,9 +5,9 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import partial
 
-import floors
 import load_producers
 import load_replay
+import references
 from load_cli import produce
 from load_compaction import compaction
 from meter import Sample
@@ -44,8 +44,8 @@ class Row:
     warm_up_factor: float = 1
     # Replaces `load` in the scaling check.
     scaling_load: Load | None = None
-    # Measures the best possible value of the first figure.
-    floor: Callable[[Target], float] | None = None
+    # Measures the first figure for the row's main work alone, done by standard tools.
+    reference: Callable[[Target], float] | None = None
 
 
 SECONDS = Figure("s", lambda sample: sample.seconds)
@@ -64,13 +64,13 @@ BY_COMMITS = [
 def beside_kcat(title: str, time_share: str, partitions: int = 12, codec: str = "none") -> Row:
     load = partial(produce, partitions=partitions, codec=codec)
     figures = [replace(SECONDS, at_most=time_share), CPU, MEMORY, replace(STORED, at_most=None if codec == "none" else "1")]
-    floor = floors.produce_seconds if codec == "none" else floors.produce_zstd_seconds
-    return Row(title, load, figures, "kcat", partial(load, kcat=True), scaling_base=1, floor=floor)
+    reference = references.produce_seconds if codec == "none" else references.produce_zstd_seconds
+    return Row(title, load, figures, "kcat", partial(load, kcat=True), scaling_base=1, reference=reference)
 
 
 def compressed(codec: str, scaling_base: float) -> Row:
     load, figures = partial(load_replay.compressed, codec), [replace(CPU_PER_GB, at_most="1/4"), THROUGHPUT]
-    return Row(f"{codec} batches", load, figures, scaling_base=scaling_base, floor=partial(floors.compressed_cpu, codec))
+    return Row(f"{codec} batches", load, figures, scaling_base=scaling_base, reference=partial(references.compressed_cpu, codec))
 
 
 ROWS = {
@@ -80,8 +80,8 @@ ROWS = {
     "json": Row(
         "produce -J", partial(produce, envelopes=True), [replace(SECONDS, at_most="1.5"), CPU, MEMORY], "-K", produce, scaling_base=1
     ),
-    "tls-produce": Row("TLS produce", load_replay.tls_produce, BY_BYTES, floor=floors.tls_produce_cpu),
-    "tls-fetch": Row("TLS fetch", load_replay.tls_fetch, BY_BYTES, scaling_base=0.15, floor=floors.tls_fetch_cpu),
+    "tls-produce": Row("TLS produce", load_replay.tls_produce, BY_BYTES, reference=references.tls_produce_cpu),
+    "tls-fetch": Row("TLS fetch", load_replay.tls_fetch, BY_BYTES, scaling_base=0.15, reference=references.tls_fetch_cpu),
     "lz4": compressed("lz4", 0.3),
     "zstd": compressed("zstd", 0.15),
     "producers": Row("200 producers, 1,000 partitions", load_producers.many, BY_BYTES, scaling_base=0.2),
@@ -95,6 +95,6 @@ ROWS = {
         scaling_base=0.1,
         warm_up_factor=0.4,  # less than a segment, so that the warm-up does not wait for the disk
         scaling_load=partial(load_replay.replicated, config=f"segment.bytes={32 << 20}"),  # so that both sizes roll segments
-        floor=floors.replicated_mb_per_second,
+        reference=references.replicated_mb_per_second,
     ),
 }

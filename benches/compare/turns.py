@@ -94,7 +94,7 @@ class Runner:
                 sides.reverse()
                 for _, turn, samples in sides:
                     samples.append(turn(1))
-                ours[-1].floor = row.floor(target) if row.floor else 0
+                ours[-1].reference = row.reference(target) if row.reference else 0
         return ours, theirs
 
     def report(self, name: str, ours: list[Sample], theirs: list[Sample]) -> None:
@@ -105,10 +105,10 @@ class Runner:
             print(f"warning: {name}: the JVM was still compiling, which favours klog; raise --warm-up", flush=True)
         for figure in row.figures:
             value = statistics.median(map(figure.of, ours))
-            reference = statistics.median(map(figure.of, theirs)) if theirs else None
-            goals = figure.goals(peer, value / reference) if reference and not self.baseline else []
-            floor = statistics.median(one.floor for one in ours) if row.floor and figure is row.figures[0] else None
-            self.results.beside(peer).add(row.title, figure.unit, reference, value, floor, goals)
+            peer_value = statistics.median(map(figure.of, theirs)) if theirs else None
+            goals = figure.goals(peer, value / peer_value) if peer_value and not self.baseline else []
+            reference = statistics.median(one.reference for one in ours) if row.reference and figure is row.figures[0] else None
+            self.results.beside(peer).add(row.title, figure.unit, peer_value, value, reference, goals)
 
 
 def warm_up(server: Server, turn: Turn, factor: float, seconds_max: float) -> None:

@@ -1,4 +1,4 @@
-"""The floors of rows: the cost of their unavoidable work alone, done by plain system calls and the codecs' own programs."""
+"""The references of rows: the cost of their main work alone, done by plain system calls and the codecs' own programs."""
 
 import os
 import re
