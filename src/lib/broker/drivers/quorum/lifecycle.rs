@@ -521,7 +521,7 @@ impl Lifecycle {
                         let recent = sent..sent + interval + session;
                         *self.quorum.last_ack.locked() = Some((recent, index));
                         silent_steps.fetch_sub(before, Ordering::Relaxed);
-                        self.set_isolated(false);
+                        self.end_isolation(index, sent + interval).await;
                     } else if let Ok(Ok(HeartbeatReply::Stale)) = response {
                         self.partitions.notices().log_once(&Notice::Unregistered);
                     }
@@ -579,8 +579,12 @@ impl Lifecycle {
                 is_isolated = self.peer_knows_controller(session).await;
             }
 
-            // A heartbeat may have been acknowledged during the checks above.
-            self.set_isolated(is_isolated && silent_steps.load(Ordering::Relaxed) >= SESSION_STEPS);
+            if !is_isolated {
+                self.end_isolation_without_controller(now + session / SESSION_STEPS).await;
+            } else if silent_steps.load(Ordering::Relaxed) >= SESSION_STEPS {
+                // No heartbeat was acknowledged during the checks above.
+                self.set_isolated(true);
+            }
             if !is_isolated && !is_logged && self.quorum.roles.role().leader.is_none() {
                 is_logged = true;
                 self.partitions.notices().log_incident(&Incident::NoController);
@@ -639,6 +643,27 @@ impl Lifecycle {
                 tokio::time::timeout(within, self.controller.has_other_controller(peer))
             }));
         responses.await.contains(&Ok(true))
+    }
+
+    /// Ends the isolation, if the entry at `index` is applied by `deadline`. The entries before it
+    /// may give this node's partitions to others. As their old leader, it would accept writes that
+    /// get lost, and reset consumers whose offsets are past the end of its logs.
+    async fn end_isolation(&self, index: u64, deadline: Instant) {
+        if self.quorum.is_cut_off() && self.metadata.wait_for(index, deadline).await {
+            self.set_isolated(false);
+        }
+    }
+
+    /// Like [`Self::end_isolation`], for all entries that this node knows to be committed.
+    async fn end_isolation_without_controller(&self, deadline: Instant) {
+        if !self.quorum.is_cut_off() {
+            return;
+        }
+        let Ok(Ok(status)) = tokio::time::timeout_at(deadline, self.quorum.status()).await else {
+            return;
+        };
+        let acknowledged_index = self.quorum.last_ack().map_or(0, |(_, index)| index);
+        self.end_isolation(status.commit_index.max(acknowledged_index), deadline).await;
     }
 
     /// Tells the partitions whether other nodes may have taken over their leadership.

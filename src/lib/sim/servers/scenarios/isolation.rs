@@ -8,8 +8,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::peer::PeerError;
 use crate::log::LogConfig;
+use crate::sim::servers::nodes::Shutdown;
 use crate::sim::servers::plan::{id_of, shuffled};
 use crate::sim::servers::run::{start, wait_until_healthy};
+use crate::sim::servers::world::World;
 use crate::wire::api::k03_metadata::MetadataRequest;
 use crate::wire::api::k19_create_topics as k19;
 use crate::wire::error::ErrorCode;
@@ -66,6 +68,48 @@ fn isolated_leader_redirects_its_clients() {
             assert_eq!(values, ["a", "b"], "on {machine:?}");
         }
     });
+}
+
+/// A consumer would otherwise be told that its offset is out of range, and reset it.
+#[test]
+fn replaced_leader_stays_isolated_until_it_has_applied_its_replacement() {
+    check(short_session, |world| check_replaced_leader(world, false));
+}
+
+#[test]
+fn replaced_leader_stays_isolated_although_all_other_nodes_have_crashed() {
+    check(short_session, |world| check_replaced_leader(world, true));
+}
+
+async fn check_replaced_leader(world: Arc<World>, peers_crash: bool) {
+    start(&world).await;
+    let (controller, others) = controller_and_others(&world);
+    let leader = others[0];
+    create_known_topic(&world, &[leader, controller, others[1]]).await;
+    let client = RawClient::connect(leader).await;
+
+    isolate(&world, leader);
+    let has_moved = || leader_known_to(&world, controller) == Some(controller);
+    until("another node leads", SESSION + MARGIN, has_moved).await;
+    until("the node is isolated", MARGIN, || node(&world, leader).quorum.is_cut_off()).await;
+    let successor = RawClient::connect(controller).await;
+    assert_eq!(successor.produce(ACKS_ALL, NO_TIMEOUT_MS, "a").await, ErrorCode::None);
+
+    leader.change(|state| state.is_disk_hung = true);
+    heal(&world, leader);
+    sleep(SESSION).await;
+    let mut outages = Vec::new();
+    if peers_crash {
+        for peer in [controller, others[1]] {
+            outages.push(world.nodes.take_down(peer, Shutdown::Killed).await);
+        }
+        sleep(3 * SESSION).await;
+    }
+    let fetched = client.fetch(1, Duration::ZERO).await;
+    assert_eq!(ErrorCode::from(fetched.error_code), ErrorCode::NotLeaderOrFollower);
+
+    leader.change(|state| state.is_disk_hung = false);
+    until("the isolation ends", SESSION, || !node(&world, leader).quorum.is_cut_off()).await;
 }
 
 /// A consumer stays with its preferred replica for minutes unless it gets an error.
