@@ -25,7 +25,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
 
-use crate::client::{Client, ClientConfig, ClientError, ConnectOptions, OffsetReset};
+use crate::client::{Client, ClientConfig, ClientError, ConnectOptions};
 use crate::cluster::Home;
 use crate::http::ServerTls;
 use crate::os::Acceptor;
@@ -33,6 +33,7 @@ use crate::registry::RegistryClient;
 use guard::Guard;
 use history::History;
 pub use public_url::PublicUrl;
+pub use scan::browse;
 pub use scan::jq::{JQ_WORKER_NAME, run_jq_worker};
 
 /// The environment variable that sets the access token.
@@ -77,15 +78,7 @@ pub struct ConsoleServer {
 impl ConsoleServer {
     /// Prepares the console. It connects to the brokers only when a page needs them.
     pub fn new(listener: Acceptor, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
-        // Whatever a profile sets, browsing must not create topics or act as a group.
-        config.client.allow_auto_create = false;
-        let consumer = &mut config.client.consumer;
-        consumer.group_id = None;
-        consumer.auto_commit = false;
-        consumer.offset_reset = OffsetReset::Earliest;
-        consumer.partition_bytes_max = 512 << 10;
-        consumer.fetch_bytes_max = 2 << 20;
-        consumer.queued_bytes_max = 4 << 20;
+        scan::configure_client(&mut config.client);
         crate::os::keep_heaps_small();
 
         let address = listener.address();

@@ -97,7 +97,7 @@ pub fn detail(bytes: Option<&[u8]>, style: Style) -> Value {
 }
 
 /// Shortens `bytes` without splitting a UTF-8 sequence.
-fn prefix(bytes: &[u8], max: usize) -> &[u8] {
+pub fn prefix(bytes: &[u8], max: usize) -> &[u8] {
     let is_boundary = |at: &usize| bytes.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
     &bytes[..(max - 3..=max).rev().find(is_boundary).unwrap_or(max).min(bytes.len())]
 }
@@ -125,7 +125,7 @@ pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
     odd.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
-fn hex_dump(bytes: &[u8]) -> String {
+pub fn hex_dump(bytes: &[u8]) -> String {
     let line = |(index, row): (usize, &[u8])| {
         let ascii: String = row
             .iter()
@@ -146,7 +146,7 @@ pub fn indented(text: &str) -> String {
 }
 
 /// Indents valid JSON, and splits it into `(CSS class, text)` spans.
-fn json_spans(text: &str) -> Vec<(&'static str, String)> {
+pub fn json_spans(text: &str) -> Vec<(&'static str, String)> {
     let newline = |depth: usize| format!("\n{}", "  ".repeat(depth.min(INDENT_LEVELS_MAX)));
     let mut tokens = tokens(text.as_bytes())
         .filter(|token| !token.trim_ascii().is_empty())

@@ -3,6 +3,7 @@
 use super::formats::Formats;
 use crate::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::console::Console;
+use crate::registry::RegistryClient;
 use crate::registry::serdes::{Decoded, Deserializer, RecordPart, SerdeError};
 use crate::toolkit::format::internal::DecodedRecord;
 use crate::toolkit::format::jsonl::Embed;
@@ -22,15 +23,19 @@ pub struct Decoder {
 
 impl Decoder {
     pub fn new(console: &Console, topic: &str, formats: Formats) -> Decoder {
+        Decoder::with_registry(console.config.registry.as_ref(), topic, formats)
+    }
+
+    pub fn with_registry(
+        registry: Option<&RegistryClient>,
+        topic: &str,
+        formats: Formats,
+    ) -> Decoder {
         let deserializers = [RecordPart::Key, RecordPart::Value]
             .into_iter()
             .zip(formats.decodings())
             .map(|(part, decoding)| {
-                (
-                    part,
-                    Deserializer::new(part, decoding, console.config.registry.clone()),
-                    Vec::new(),
-                )
+                (part, Deserializer::new(part, decoding, registry.cloned()), Vec::new())
             });
         let is_internal =
             formats == Formats::AUTO && [GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);

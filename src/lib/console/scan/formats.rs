@@ -33,7 +33,7 @@ pub struct Formats(pub [&'static str; 2]);
 impl Formats {
     pub const AUTO: Formats = Formats(["auto"; 2]);
 
-    pub fn parse(request: &PageRequest) -> Result<Formats> {
+    pub(in crate::console) fn parse(request: &PageRequest) -> Result<Formats> {
         let format = |param| match request.text(param) {
             "" => Ok(if request.has("raw") { "raw" } else { "auto" }),
             given => {
@@ -51,7 +51,7 @@ impl Formats {
         self.0.map(|name| Decoding::parse(name).unwrap_or(Decoding::Raw))
     }
 
-    pub fn styles(self) -> [Style; 2] {
+    pub(in crate::console) fn styles(self) -> [Style; 2] {
         self.0.map(|name| match name {
             "text" => Style::Text,
             "hex" => Style::Hex,
@@ -60,8 +60,19 @@ impl Formats {
     }
 
     /// Adds the flags with which `klog consume` decodes records as the page does.
-    pub fn add_flags(self, request: &PageRequest, command: CommandLine) -> CommandLine {
-        let has_registry = request.console.config.registry.is_some();
+    pub(in crate::console) fn add_flags(
+        self,
+        request: &PageRequest,
+        command: CommandLine,
+    ) -> CommandLine {
+        self.add_decoding_flags(request.console.config.registry.is_some(), command)
+    }
+
+    pub(super) fn add_decoding_flags(
+        self,
+        has_registry: bool,
+        command: CommandLine,
+    ) -> CommandLine {
         let names = self.0.map(|name| {
             if matches!(name, "text" | "hex") || (name == "auto" && !has_registry) {
                 "raw"

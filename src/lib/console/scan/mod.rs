@@ -1,26 +1,31 @@
-//! Reads offset ranges on a blocking thread, within a deadline and only while the browser waits for
-//! the result.
+//! Reads offset ranges on a blocking thread, within a deadline and only while someone waits for the
+//! result.
 
+pub mod browse;
 pub mod decode;
 pub mod formats;
 pub mod jq;
 pub mod query;
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Console;
 use super::error::{PageError, Result, Warnings};
-use crate::client::{Client, ClientError, Consumer, Fetched, TimestampType};
-use crate::toolkit::backward_search::Timestamps;
+use crate::client::{
+    Client, ClientConfig, ClientError, Consumer, Fetched, OffsetReset, TimestampType,
+};
+use crate::toolkit::backward_search::{Page, Timestamps};
 use crate::toolkit::format::filter::RecordFilter;
 use crate::toolkit::format::jsonl::{self, Embed};
 use crate::toolkit::format::offset_expr::OffsetExpr;
@@ -28,7 +33,7 @@ use crate::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, Reco
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::toolkit::time_range::TimeFilter;
-use crate::types::{Offset, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 use decode::{Decoder, OwnedRecord};
 use jq::{JqOutcome, JqWorker};
 use query::{RecordQuery, Search};
@@ -38,6 +43,8 @@ pub const SCANS_MAX: usize = 8;
 const SLOT_TIMEOUT: Duration = Duration::from_secs(3);
 /// After this time the response starts without a first chunk.
 const FIRST_CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+/// After a round of windows that took less time, the next windows are larger.
+const QUICK_ROUND: Duration = Duration::from_millis(500);
 const JQ_BATCH_BYTES: usize = 64 << 10;
 /// The last offsets of a partition may be transaction markers or tombstones.
 const RECENT_OFFSETS: u64 = 10;
@@ -71,6 +78,19 @@ impl Output {
     pub fn send(&self, chunk: Vec<u8>) -> Result<()> {
         self.sender.blocking_send(Ok(chunk)).map_err(PageError::internal)
     }
+}
+
+/// Prepares a client config for scans. Whatever a profile sets, they must not create topics or act
+/// as a group.
+pub fn configure_client(config: &mut ClientConfig) {
+    config.allow_auto_create = false;
+    let consumer = &mut config.consumer;
+    consumer.group_id = None;
+    consumer.auto_commit = false;
+    consumer.offset_reset = OffsetReset::Earliest;
+    consumer.partition_bytes_max = 512 << 10;
+    consumer.fetch_bytes_max = 2 << 20;
+    consumer.queued_bytes_max = 4 << 20;
 }
 
 /// Starts a scan and returns its output. An error before the first chunk is returned. A later one
@@ -131,23 +151,35 @@ pub struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     pub fn new(console: &Console, query: &RecordQuery, output: &'a Output) -> Result<Scanner<'a>> {
-        let (filter, jq) = match &query.search {
+        let decoder = Decoder::new(console, query.topic.as_str(), query.formats);
+        let client = console.dedicated_client();
+        let scanner =
+            Scanner::start(client, decoder, &query.search, &console.config.program, output)?;
+        Ok(Scanner { times: query.times(), ..scanner })
+    }
+
+    /// Connects, and starts `program` as the jq worker if the search needs one.
+    fn start(
+        client: BoxFuture<'_, std::result::Result<Client, ClientError>>,
+        decoder: Decoder,
+        search: &Search,
+        program: &Path,
+        output: &'a Output,
+    ) -> Result<Scanner<'a>> {
+        let (filter, jq) = match search {
             Search::All => (None, None),
             Search::Grep(text) => (Some(RecordFilter::parse(text)?), None),
-            Search::Jq(code) => {
-                (None, Some(output.wait(JqWorker::start(&console.config.program, code))??))
-            }
+            Search::Jq(code) => (None, Some(output.wait(JqWorker::start(program, code))??)),
         };
-        let client = output.wait(console.dedicated_client())??;
+        let client = output.wait(client)??;
         let consumer = Consumer::new(&client);
-        let decoder = Decoder::new(console, query.topic.as_str(), query.formats);
         Ok(Scanner {
             client,
             is_strict: false,
             output,
             consumer,
             decoder,
-            times: query.times(),
+            times: TimeFilter::default(),
             filter,
             jq,
             pending: Vec::new(),
@@ -210,14 +242,38 @@ impl<'a> Scanner<'a> {
         Ok(timestamps)
     }
 
-    /// Returns whether one record matches. A jq expression must have a result that is neither
-    /// `false` nor `null`.
+    /// Reads the next windows of `page`, which covers the partitions of `ranges`. `to_row` gets
+    /// each match with its jq results, and may reject it.
+    pub fn read_windows<T>(
+        &mut self,
+        page: &mut Page<T>,
+        ranges: &Ranges,
+        to_row: impl Fn(&RecordView<'_>, Option<&str>) -> Option<T>,
+    ) -> Result<()> {
+        let started = Instant::now();
+        let windows = page.windows();
+        let offsets =
+            |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
+        let ranges = ranges
+            .keys()
+            .filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?)))
+            .collect_map();
+        let timestamps = self.read(ranges, &mut |view, _, results| {
+            if let Some(row) = to_row(view, results) {
+                page.push(view.partition, view.offset, view.timestamp, row);
+            }
+            Ok(())
+        })?;
+        page.complete(&windows, &timestamps, started.elapsed() < QUICK_ROUND);
+        Ok(())
+    }
+
+    /// Returns whether one record matches. See [`is_selection`] for a jq expression.
     pub fn selects(&mut self, stored: &RecordView<'_>) -> Result<bool> {
         self.output.wait(async {})?;
         let mut is_selected = false;
         let sink: &mut Sink<'_> = &mut |_, _, results| {
-            is_selected = results
-                .is_none_or(|lines| lines.lines().any(|line| !matches!(line, "false" | "null")));
+            is_selected = is_selection(results);
             Ok(())
         };
         self.examine(stored, sink)?;
@@ -272,6 +328,12 @@ impl<'a> Scanner<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns whether a jq expression selects a match: one of its results is neither `false` nor
+/// `null`.
+fn is_selection(jq_results: Option<&str>) -> bool {
+    jq_results.is_none_or(|lines| lines.lines().any(|line| !matches!(line, "false" | "null")))
 }
 
 /// Reads one record as it is stored.

@@ -34,6 +34,8 @@ pub struct RecordQuery {
     searches_end: bool,
 }
 
+/// The condition that records must meet.
+#[derive(Clone, Debug, PartialEq)]
 pub enum Search {
     All,
     /// The argument of `klog consume --grep`.

@@ -1,0 +1,303 @@
+//! Reads a selection page by page on a blocking thread, from any position and in both directions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::record::Record;
+use super::{Browser, Selection};
+use crate::client::{Client, Isolation};
+use crate::console::error::{PageError, Result};
+use crate::console::scan::decode::Decoder;
+use crate::console::scan::formats::Formats;
+use crate::console::scan::{Output, Scanner, is_selection};
+use crate::toolkit::backward_search::{Order, Page};
+use crate::toolkit::format::offset_expr::OffsetExpr;
+use crate::toolkit::offsets::{self, Watermarks};
+use crate::toolkit::range_reader::Ranges;
+use crate::types::{CollectMap as _, TopicId};
+
+/// The most records that one request returns.
+const PAGE_LEN: usize = 100;
+/// The first windows of all partitions together have about this many offsets.
+const FIRST_ROUND_OFFSETS: usize = 1000;
+const WINDOW_LEN_MIN: usize = 8;
+/// The least time between two [`Request::Latest`].
+const FOLLOW_INTERVAL: Duration = Duration::from_millis(400);
+/// A reader lives until it is dropped.
+const NO_TIME_LIMIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
+/// Serves one request at a time. Dropping it cancels the request.
+pub struct Reader {
+    requests: mpsc::Sender<Request>,
+    batches: mpsc::Receiver<Result<Batch>>,
+    /// Carries nothing. Every wait of the scanner fails once it is dropped.
+    _cancellation: mpsc::Receiver<Result<Vec<u8>>>,
+}
+
+/// The page to read.
+pub enum Request {
+    /// The records before a position, newest first.
+    Before(OffsetExpr),
+    /// The records before a cursor, newest first.
+    Older(Cursor),
+    /// The records from a cursor on, oldest first.
+    Newer(Cursor),
+    /// The records from a cursor on, newest first. It costs one page however fast the topic grows.
+    Latest(Cursor),
+}
+
+/// A position between two records in each partition.
+#[derive(Clone)]
+pub struct Cursor {
+    topic_id: Option<TopicId>,
+    /// The offset that follows the position. A partition that was added later has no entry.
+    offsets: BTreeMap<i32, i64>,
+    /// The partitions that were unavailable when the first position was resolved. They are never
+    /// read, because the position in them is unknown.
+    excluded: BTreeSet<i32>,
+}
+
+/// The next records of a page, and the state of its scan.
+pub struct Batch {
+    pub records: Vec<Record>,
+    /// Where the page began.
+    pub origin: Cursor,
+    /// Where a further page continues after `records`.
+    pub cursor: Cursor,
+    /// The offsets that are left to scan in this direction.
+    pub unread_offsets: i64,
+    /// The offsets in the available partitions.
+    pub total_offsets: i64,
+    /// Names the partitions that this page leaves out. A later page may reach them.
+    pub unavailable: Option<String>,
+    /// Whether an open transaction hides the newest records.
+    pub is_held_back: bool,
+    /// The errors in decoding and in the jq expression since the reader started.
+    pub warnings: Vec<String>,
+    /// Set in the last batch of the page.
+    pub end: Option<ReadEnd>,
+}
+
+/// Why a page has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ReadEnd {
+    /// More records may follow.
+    PageFull,
+    /// No offset is left in this direction.
+    Exhausted,
+}
+
+impl Reader {
+    /// Starts a reader. Must be called within a multi-threaded Tokio runtime.
+    pub fn start(browser: &Browser, selection: &Selection) -> Reader {
+        let (requests, received) = mpsc::channel(1);
+        let (results, batches) = mpsc::channel(2);
+        let (sender, cancellation) = mpsc::channel(1);
+        let output = Output { sender, deadline: Instant::now() + NO_TIME_LIMIT };
+        let browser = browser.clone();
+        let selection = selection.clone();
+        tokio::task::spawn_blocking(move || {
+            if let Err(error) = serve(&browser, &selection, &output, received, &results) {
+                let _ = results.blocking_send(Err(error));
+            }
+        });
+        Reader { requests, batches, _cancellation: cancellation }
+    }
+
+    /// Requests a page. The previous one must have ended.
+    pub fn request(&self, request: Request) {
+        // `next` reports a reader that has stopped.
+        let _ = self.requests.try_send(request);
+    }
+
+    /// Returns the next batch, or the message of the error that stopped the reader. Cancel safe.
+    pub async fn next(&mut self) -> std::result::Result<Batch, String> {
+        match self.batches.recv().await {
+            Some(result) => result.map_err(|error| error.message),
+            None => Err("the scan stopped unexpectedly".to_owned()),
+        }
+    }
+}
+
+impl Cursor {
+    /// Moves the position in the record's partition to just before it.
+    pub fn move_before(&mut self, record: &Record) {
+        self.offsets.insert(record.partition, record.offset);
+    }
+
+    /// Moves the position in the record's partition to just after it.
+    pub fn move_after(&mut self, record: &Record) {
+        self.offsets.insert(record.partition, record.offset + 1);
+    }
+}
+
+fn serve(
+    browser: &Browser,
+    selection: &Selection,
+    output: &Output,
+    mut requests: mpsc::Receiver<Request>,
+    results: &mpsc::Sender<Result<Batch>>,
+) -> Result<()> {
+    let config = &browser.config;
+    let decoder =
+        Decoder::with_registry(config.registry.as_ref(), selection.topic.as_str(), config.formats);
+    let mut scanner =
+        Scanner::start(browser.connect(), decoder, &selection.search, &config.program, output)?;
+    let mut follow_at = Instant::now();
+    while let Some(request) = requests.blocking_recv() {
+        if matches!(request, Request::Latest(_)) {
+            output.wait(tokio::time::sleep_until(follow_at))?;
+            follow_at = Instant::now() + FOLLOW_INTERVAL;
+        }
+        let plan = output.wait(Box::pin(Plan::new(&scanner.client, selection, request)))??;
+        read_page(&mut scanner, plan, config.formats, results)?;
+    }
+    Ok(())
+}
+
+/// Sends a batch before each round of windows, and one at the end.
+fn read_page(
+    scanner: &mut Scanner<'_>,
+    plan: Plan,
+    formats: Formats,
+    results: &mpsc::Sender<Result<Batch>>,
+) -> Result<()> {
+    let window_len =
+        (FIRST_ROUND_OFFSETS / plan.unread.len().max(1)).clamp(WINDOW_LEN_MIN, PAGE_LEN);
+    let mut page = Page::new(plan.unread, window_len, plan.order);
+    let mut cursor = plan.origin.clone();
+    let mut wanted = PAGE_LEN;
+    loop {
+        let mut records = Vec::new();
+        while records.len() < wanted
+            && let Some(record) = page.pop()
+        {
+            records.push(record);
+        }
+        wanted -= records.len();
+        cursor.offsets.extend(page.cursor());
+        let end = if page.is_finished() {
+            Some(ReadEnd::Exhausted)
+        } else {
+            (wanted == 0).then_some(ReadEnd::PageFull)
+        };
+
+        let batch = Batch {
+            records,
+            origin: plan.origin.clone(),
+            cursor: cursor.clone(),
+            unread_offsets: page.unread_count(),
+            total_offsets: plan.logs.values().map(|log| (log.end - log.start).get()).sum(),
+            unavailable: plan.unavailable.clone(),
+            is_held_back: plan.is_held_back,
+            warnings: scanner.warnings().collect(),
+            end,
+        };
+        results.blocking_send(Ok(batch)).map_err(PageError::internal)?;
+        if end.is_some() {
+            return Ok(());
+        }
+        scanner.read_windows(&mut page, &plan.logs, |view, jq_results| {
+            is_selection(jq_results).then(|| Record::of(view, formats))
+        })?;
+    }
+}
+
+/// A request, resolved against the current offsets.
+struct Plan {
+    order: Order,
+    origin: Cursor,
+    /// The start and end offsets of the partitions that are read.
+    logs: Ranges,
+    /// The offsets in them that the page may cover.
+    unread: BTreeMap<i32, Range<i64>>,
+    unavailable: Option<String>,
+    is_held_back: bool,
+}
+
+impl Plan {
+    async fn new(client: &Client, selection: &Selection, request: Request) -> Result<Plan> {
+        let (watermarks, is_held_back) = fetch_watermarks(client, selection).await?;
+        let topic_id = client.cluster().topic_id(&selection.topic);
+        let failed: BTreeSet<i32> =
+            watermarks.failed.iter().map(|(tp, _)| tp.partition.get()).collect();
+        let mut origin = match &request {
+            Request::Before(position) => {
+                let resolved = offsets::resolve(&client.admin(), *position, &watermarks).await?;
+                let offsets = resolved.iter().map(|(tp, at)| (tp.partition.get(), at.get()));
+                Cursor { topic_id, offsets: offsets.collect_map(), excluded: failed.clone() }
+            }
+            Request::Older(cursor) | Request::Newer(cursor) | Request::Latest(cursor) => {
+                cursor.clone()
+            }
+        };
+        if origin.topic_id != topic_id {
+            return Err(PageError::conflict("the topic was deleted and recreated"));
+        }
+
+        let missing = Vec::from_iter(failed.union(&origin.excluded).map(i32::to_string));
+        let unavailable = (!missing.is_empty()).then(|| {
+            let noun = if missing.len() == 1 { "partition" } else { "partitions" };
+            let cause = watermarks.failed.first().map(|(_, error)| error.to_string());
+            format!(
+                "Records of {noun} {} are missing: {}",
+                missing.join(", "),
+                cause.as_deref().unwrap_or("unavailable when the list was loaded")
+            )
+        });
+
+        let logs: Ranges = watermarks
+            .partitions()
+            .filter(|tp| !origin.excluded.contains(&tp.partition.get()))
+            .filter_map(|tp| watermarks.of(tp).map(|(start, end)| (tp.clone(), start..end)))
+            .collect_map();
+        let mut unread = BTreeMap::new();
+        for (tp, log) in &logs {
+            let index = tp.partition.get();
+            let start = log.start.get();
+            let end = log.end.get();
+            let position = origin.offsets.get(&index).copied().unwrap_or(start);
+            if position > end {
+                return Err(PageError::conflict(format!("{tp} was truncated to offset {end}")));
+            }
+            let range = match request {
+                Request::Before(_) | Request::Older(_) => start..position,
+                Request::Newer(_) | Request::Latest(_) => position.max(start)..end,
+            };
+            if matches!(request, Request::Latest(_)) {
+                origin.offsets.insert(index, end);
+            }
+            unread.insert(index, range);
+        }
+        let order = match request {
+            Request::Newer(_) => Order::OldestFirst,
+            Request::Before(_) | Request::Older(_) | Request::Latest(_) => Order::NewestFirst,
+        };
+        Ok(Plan { order, origin, logs, unread, unavailable, is_held_back })
+    }
+}
+
+/// Fetches the offsets that the client can read, and whether a transaction hides later ones.
+/// Fails if no partition is available.
+async fn fetch_watermarks(client: &Client, selection: &Selection) -> Result<(Watermarks, bool)> {
+    let selected = selection.partition.map(|index| BTreeSet::from([index]));
+    let tps = offsets::list_partitions(client, selection.topic.as_str(), selected.as_ref()).await?;
+    let admin = client.admin();
+    let mut written = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?;
+    if written.failed.len() == tps.len() {
+        written = written.require_all()?;
+    }
+    if client.config().consumer.isolation == Isolation::ReadUncommitted {
+        return Ok((written, false));
+    }
+
+    let available = Vec::from_iter(written.partitions().cloned());
+    let mut committed = Watermarks::fetch(&admin, &available, Isolation::ReadCommitted).await?;
+    committed.failed.append(&mut written.failed);
+    let is_held_back = committed.holds_back(&written);
+    Ok((committed, is_held_back))
+}
