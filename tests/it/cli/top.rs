@@ -1,6 +1,9 @@
 //! `klog top` with and without a terminal, and `klog bench failover`, which kills nodes in the same
 //! way as `top`'s keys.
 
+#[path = "browse.rs"]
+mod browse;
+
 use std::fs;
 use std::process::Command;
 
@@ -119,6 +122,25 @@ fn top_shows_rates_and_restores_the_terminal() {
     }
 }
 
+#[test]
+fn enter_opens_the_selected_topic() {
+    let node = Node::start();
+    ok(&node, &["produce", "alpha"], b"first\n");
+    ok(&node, &["produce", "beta"], b"second\n");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(TOP_ARGS).args(["-b", node.address()]);
+    let mut live = Terminal::with_size(command, 80, 24);
+    live.wait_for_text("beta");
+    live.press("\x1b[B\r");
+    live.wait_for_text("value  second");
+    live.press("q");
+    live.wait_for_text("LEADER OF");
+    live.press("\x1b[A\r");
+    live.wait_for_text("value  first");
+    live.press("\x03");
+    live.wait_for_success();
+}
+
 /// Otherwise input meant for the shell would act on nodes.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
@@ -175,6 +197,12 @@ fn keys_act_on_nodes_of_a_local_cluster() {
     };
     live.press("k");
     live.wait_for_text("no node selected");
+    // In a topic, k moves up. Pressed once too often, it must not kill node 1.
+    sandbox.run("topic create events").assert_success();
+    live.wait_for_text("events");
+    live.press("1t/events\r\r");
+    live.wait_for_text("0 records in total");
+    live.press("qkn");
     live.press("3i");
     live.wait_for_text("node 3 was isolated from the other nodes");
     live.wait_for_text("running (cut off from 1,2");

@@ -7,9 +7,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::pty::{Winsize, openpty};
 use nix::sys::signal::{Signal, kill};
-use nix::sys::termios::{Termios, tcgetattr};
+use nix::sys::termios::{FlowArg, Termios, tcflow, tcgetattr};
 use nix::unistd::Pid;
 
 use super::wait::{TEST_TIMEOUT, poll, until};
@@ -23,6 +24,10 @@ struct Screen {
     cells: Vec<Vec<char>>,
     cursor: (usize, usize),
     pending: String,
+    /// Every byte that the program wrote.
+    output: Vec<u8>,
+    /// How much of `output` was applied. A read can end within a character.
+    applied_len: usize,
     /// Every printed character in order, including those that were erased later.
     history: String,
     /// Whether the alternate screen is active.
@@ -30,25 +35,34 @@ struct Screen {
 }
 
 impl Screen {
-    fn new() -> Screen {
+    fn new(columns: usize, lines: usize) -> Screen {
         Screen {
-            cells: vec![vec![' '; COLUMNS]; LINES],
+            cells: vec![vec![' '; columns]; lines],
             cursor: (0, 0),
             pending: String::new(),
+            output: Vec::new(),
+            applied_len: 0,
             history: String::new(),
             is_alternate: false,
         }
     }
 
     fn feed(&mut self, bytes: &[u8]) {
-        for character in String::from_utf8_lossy(bytes).chars() {
+        self.output.extend_from_slice(bytes);
+        let fresh = &self.output[self.applied_len..];
+        let tail = fresh.utf8_chunks().last().map_or(&[][..], |chunk| chunk.invalid());
+        let is_incomplete = str::from_utf8(tail).is_err_and(|error| error.error_len().is_none());
+        let len = fresh.len() - if is_incomplete { tail.len() } else { 0 };
+        let text = String::from_utf8_lossy(&fresh[..len]).into_owned();
+        self.applied_len += len;
+        for character in text.chars() {
             match (self.pending.is_empty(), character) {
                 (true, '\x1b') => self.pending.push(character),
                 (true, '\r') => self.cursor.1 = 0,
-                (true, '\n') if self.cursor.0 + 1 < LINES => self.cursor.0 += 1,
+                (true, '\n') if self.cursor.0 + 1 < self.cells.len() => self.cursor.0 += 1,
                 (true, '\n') => {
-                    self.cells.remove(0);
-                    self.cells.push(vec![' '; COLUMNS]);
+                    self.cells[0].fill(' ');
+                    self.cells.rotate_left(1);
                 }
                 (true, character) if !character.is_control() => {
                     self.history.push(character);
@@ -76,10 +90,12 @@ impl Screen {
     fn apply_escape(&mut self, sequence: &str) {
         let number = |text: &str| text.parse::<usize>().unwrap_or(1);
         match sequence {
-            "2J" => self.cells = Screen::new().cells,
-            "K" | "0K" | "2K" => self.cells[self.cursor.0]
-                [if sequence == "2K" { 0 } else { self.cursor.1.min(COLUMNS) }..]
-                .fill(' '),
+            "2J" => self.cells.iter_mut().for_each(|line| line.fill(' ')),
+            "K" | "0K" | "2K" => {
+                let line = &mut self.cells[self.cursor.0];
+                let start = if sequence == "2K" { 0 } else { self.cursor.1.min(line.len()) };
+                line[start..].fill(' ');
+            }
             "?1049h" => self.is_alternate = true,
             "?1049l" => self.is_alternate = false,
             _ => {
@@ -111,9 +127,13 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    pub fn start(mut command: Command) -> Terminal {
+    pub fn start(command: Command) -> Terminal {
+        Terminal::with_size(command, COLUMNS, LINES)
+    }
+
+    pub fn with_size(mut command: Command, columns: usize, lines: usize) -> Terminal {
         let size =
-            Winsize { ws_row: LINES as u16, ws_col: COLUMNS as u16, ws_xpixel: 0, ws_ypixel: 0 };
+            Winsize { ws_row: lines as u16, ws_col: columns as u16, ws_xpixel: 0, ws_ypixel: 0 };
         let pty = openpty(&size, None).unwrap();
         let original_termios = tcgetattr(&pty.slave).unwrap();
         let side = || Stdio::from(pty.slave.try_clone().unwrap());
@@ -125,7 +145,7 @@ impl Terminal {
             .spawn()
             .unwrap();
         drop(command);
-        let cells = Arc::new(Mutex::new(Screen::new()));
+        let cells = Arc::new(Mutex::new(Screen::new(columns, lines)));
         let shown = Arc::clone(&cells);
         let mut output = File::from(pty.master.try_clone().unwrap());
         thread::spawn(move || {
@@ -166,6 +186,17 @@ impl Terminal {
         self.cells.lock().unwrap().history.clone()
     }
 
+    /// Every byte that the program has written, including escape sequences.
+    pub fn output(&self) -> Vec<u8> {
+        self.cells.lock().unwrap().output.clone()
+    }
+
+    /// Makes every further write of the program fail.
+    pub fn fail_writes(&self) {
+        fcntl(&self.slave, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).unwrap();
+        tcflow(&self.slave, FlowArg::TCOOFF).unwrap();
+    }
+
     /// Whether the program has switched to the alternate screen.
     pub fn is_alternate_screen(&self) -> bool {
         self.cells.lock().unwrap().is_alternate
@@ -183,10 +214,17 @@ impl Terminal {
     /// code.
     #[track_caller]
     pub fn wait(mut self) -> Option<i32> {
-        let status = until("the program ends", TEST_TIMEOUT, || self.child.try_wait().unwrap());
+        let code = self.wait_for_original_mode();
         until("the primary screen is restored", TEST_TIMEOUT, || {
             (!self.is_alternate_screen()).then_some(())
         });
+        code
+    }
+
+    /// Like [`Self::wait`], for a program that can no longer leave the alternate screen.
+    #[track_caller]
+    pub fn wait_for_original_mode(&mut self) -> Option<i32> {
+        let status = until("the program ends", TEST_TIMEOUT, || self.child.try_wait().unwrap());
         assert_eq!(tcgetattr(&self.slave).unwrap(), self.original_termios);
         status.code()
     }

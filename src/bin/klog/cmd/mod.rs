@@ -3,6 +3,7 @@
 
 mod acl;
 mod bench;
+mod browse;
 mod cluster;
 mod config;
 mod config_entry;
@@ -17,6 +18,7 @@ mod produce;
 mod profile;
 mod quota;
 mod schema;
+mod screen;
 mod serve;
 mod top;
 mod topic;
@@ -31,6 +33,7 @@ pub fn all() -> Vec<Subcommand> {
         serve::command(),
         produce::command(),
         consume::command(),
+        browse::command(),
         topic::command(),
         group::command(),
         txn::command(),

@@ -134,7 +134,7 @@ pub struct NodeRow {
 
 #[derive(Clone, Debug)]
 pub struct TopicRow {
-    name: String,
+    pub name: String,
     leaders: Vec<Option<BrokerId>>,
     /// The numbers of in-sync replicas and of all replicas.
     pub in_sync: (usize, usize),
@@ -146,7 +146,7 @@ pub struct TopicRow {
 
 #[derive(Clone, Debug)]
 pub struct GroupRow {
-    name: String,
+    pub name: String,
     pub sample: GroupSample,
     read_per_second: Option<f64>,
 }

@@ -1,10 +1,11 @@
 //! The key bindings of `klog top`, and the actions on nodes of a local cluster.
 
-use crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
+use crossterm::event::KeyCode;
 use klog::cluster::{Cluster, ClusterError, Home};
 use klog::types::BrokerId;
 
 use crate::cmd::cluster::current_exe;
+use crate::cmd::screen::Input;
 use crate::error::{self, Failure};
 use crate::output::Output;
 
@@ -12,8 +13,8 @@ use crate::output::Output;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Quit,
-    /// Returns the terminal to the shell until `fg`.
-    Suspend,
+    /// Opens the selected topic.
+    Browse,
     Up,
     Down,
     /// Selects the node with this id.
@@ -40,21 +41,15 @@ pub enum NodeAction {
     Heal,
 }
 
-pub fn action_for(event: &Event) -> Option<Action> {
-    let Event::Key(key) = event else { return None };
-    if key.kind == KeyEventKind::Release {
-        return None;
-    }
-    // In raw mode, Ctrl-C and Ctrl-Z arrive as keys instead of signals.
-    if key.modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT) {
-        return match (key.modifiers, key.code) {
-            (KeyModifiers::CONTROL, KeyCode::Char('c')) => Some(Action::Quit),
-            (KeyModifiers::CONTROL, KeyCode::Char('z')) => Some(Action::Suspend),
-            _ => None,
-        };
-    }
-    Some(match key.code {
+pub fn action_for(input: &Input) -> Option<Action> {
+    let key = match input {
+        Input::Quit => return Some(Action::Quit),
+        Input::Key(key) => *key,
+        Input::Control(_) | Input::Paste(_) | Input::Redraw => return None,
+    };
+    Some(match key {
         KeyCode::Char('q') => Action::Quit,
+        KeyCode::Enter => Action::Browse,
         KeyCode::Up | KeyCode::BackTab => Action::Up,
         KeyCode::Down | KeyCode::Tab => Action::Down,
         KeyCode::Char(digit @ '0'..='9') => Action::Select(i32::from(digit as u8 - b'0')),
@@ -149,21 +144,17 @@ async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Fa
 
 #[cfg(test)]
 mod tests {
-    use crossterm::event::KeyEvent;
-
     use super::*;
 
     #[test]
     fn keys_map_to_actions() {
-        let key = |code, modifiers| action_for(&Event::Key(KeyEvent::new(code, modifiers)));
-        let plain = |letter| key(KeyCode::Char(letter), KeyModifiers::NONE);
+        let plain = |letter| action_for(&Input::Key(KeyCode::Char(letter)));
         assert_eq!(plain('q'), Some(Action::Quit));
-        assert_eq!(key(KeyCode::Char('c'), KeyModifiers::CONTROL), Some(Action::Quit));
-        // Ctrl-K is a common editing key, and must not kill a node.
-        assert_eq!(key(KeyCode::Char('k'), KeyModifiers::CONTROL), None);
-        assert_eq!(key(KeyCode::Char('k'), KeyModifiers::ALT), None);
+        assert_eq!(action_for(&Input::Quit), Some(Action::Quit));
+        assert_eq!(action_for(&Input::Control('k')), None);
+        assert_eq!(action_for(&Input::Paste("k".to_owned())), None);
         assert_eq!(plain('c'), None);
-        assert_eq!(key(KeyCode::Down, KeyModifiers::NONE), Some(Action::Down));
+        assert_eq!(action_for(&Input::Key(KeyCode::Down)), Some(Action::Down));
         assert_eq!(plain('3'), Some(Action::Select(3)));
         let actions = ['k', 'p', 'r', 'x', 's', 'i', 'h'].map(plain);
         let expected = [

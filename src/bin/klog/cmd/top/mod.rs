@@ -1,38 +1,39 @@
 //! `klog top`: shows a live view of a cluster, or prints one snapshot.
 //!
-//! `Sampler (polls the cluster) → Dashboard (rates, totals, order) → Screen (draws)`
+//! `Sampler (polls the cluster) → Dashboard (rates, totals, order) → draw (ratatui)`
 
 mod dashboard;
+mod draw;
 mod keys;
 mod sampler;
-mod screen;
 mod view;
 
-use std::io::{self, IsTerminal};
 use std::time::{Duration, Instant};
 
-use crossterm::event;
 use futures_util::FutureExt as _;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
-use nix::sys::signal::Signal;
+use klog::console::browse::{Browser, Formats};
+use klog::types::TopicName;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
+use super::browse::{self, Exit};
+use super::screen::{self, Screen};
 use super::topic::{Missing, TopicSelector};
 use crate::args::{self, patterns};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Output;
-use crate::process::signals::{self, Shutdown};
+use crate::process::signals::Shutdown;
 use crate::session::{self, Session};
 use dashboard::{
     Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, Sample, TOPIC_HEADERS, TopicRow,
 };
 use keys::Action;
 use sampler::{Sampler, TopicFilter};
-use screen::{Screen, UiState};
+use view::{Focus, View};
 
 /// Over a shorter interval, rates would be mostly measurement noise.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
@@ -74,8 +75,9 @@ pub fn command() -> Subcommand {
              grow on disk, and are unknown while records are being deleted. Lag is measured to \
              the last stable offset. (+N?) counts the records in partitions for which a group has \
              no committed offset.\n\nPress t or g to focus the topics or groups, and scroll with \
-             Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. / filters by name, and ? \
-             lists all keys.\n\nPress q or Ctrl-C to quit. In a local cluster, select a node with \
+             Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. Enter opens the selected \
+             topic in 'klog browse'. / filters by name, and ? lists all \
+             keys.\n\nPress q or Ctrl-C to quit. In a local cluster, select a node with \
              Up, Down or a digit, then press:\n\
              k  to kill it\np  to pause it\n\
              r  to resume it\nx  to stop it gracefully\n\
@@ -108,10 +110,9 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let properties = session::CommandProperties { defaults: SHORT_TIMEOUTS, required: &[] };
     let config = session::config_with(ctx, properties)?;
+    let options = config.options.clone();
     let session = Session::open_parallel(config)?;
-    let can_draw =
-        io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
-    let live = !out.json && !args.once && can_draw;
+    let live = !out.json && !args.once && screen::can_draw();
     // The live view can wait for a topic to appear. In a snapshot, a missing topic must not be
     // mistaken for an idle one.
     let missing = if selector.is_empty() || live {
@@ -129,7 +130,12 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
         groups: Default::default(),
     };
     let result = if live {
-        session.block_on(watch(sampler, interval, out))
+        let mut config = session.client.config().clone();
+        browse::lengthen_timeouts(&mut config);
+        let connection = browse::Connection { config, options, known: session.client.cluster() };
+        // A wrong registry setting matters only once a topic is opened.
+        let browser = connection.browser(&ctx.quiet(), None, Formats::AUTO);
+        session.block_on(watch(sampler, interval, browser, out))
     } else {
         session.block_on(snapshot(sampler, interval, missing, out))
     };
@@ -211,21 +217,15 @@ async fn snapshot(
     if dashboard.problems.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }
 
-async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow::Result<()> {
-    let mut shutdown = Shutdown::install(out)?;
+async fn watch(
+    mut sampler: Sampler,
+    interval: Duration,
+    browser: anyhow::Result<Browser>,
+    out: Output,
+) -> anyhow::Result<()> {
     let home = sampler.home.clone();
-    let mut ui = UiState { has_node_actions: home.is_some(), ..UiState::default() };
-    let mut screen = Screen::open()?;
-
-    let (events_sender, mut events) = mpsc::channel(16);
-    // This thread ends with the process, or when the terminal closes.
-    std::thread::Builder::new().spawn(move || {
-        while let Ok(event) = event::read() {
-            if events_sender.blocking_send(event).is_err() {
-                break;
-            }
-        }
-    })?;
+    let mut view = View { has_node_actions: home.is_some(), ..View::default() };
+    let mut screen = Screen::open(out)?;
 
     let (samples_sender, mut samples) = mpsc::channel(1);
     let mut tasks = JoinSet::new();
@@ -246,44 +246,49 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
     let mut before = None::<Sample>;
     let mut dashboard = Dashboard::default();
     loop {
-        screen.draw(&dashboard, &ui)?;
+        screen.draw(&mut |frame| draw::draw(frame, &dashboard, &view))?;
         tokio::select! {
-            () = shutdown.wait() => return Ok(()),
-            event = events.recv() => {
-                let Some(event) = event else { return Ok(()) };
-                if ui.view.handle(&event, ui.has_node_actions) {
+            input = screen.next() => {
+                let input = input?;
+                if view.handle(&input, &dashboard) {
                     continue;
                 }
-                let selected = ui.selected.and_then(|index| dashboard.nodes.get(index));
+                let selected = view.selected_node.and_then(|index| dashboard.nodes.get(index));
                 let node = selected.map(|node| node.id);
-                match keys::action_for(&event) {
+                match keys::action_for(&input) {
                     Some(Action::Quit) => return Ok(()),
-                    Some(Action::Suspend) => {
-                        drop(screen);
-                        signals::send_to_foreground(Signal::SIGTSTP);
-                        screen = Screen::open()?;
+                    Some(Action::Browse) => {
+                        let exit = open_topic(&mut screen, &browser, &mut view, &dashboard).await?;
+                        if exit == Exit::Quit {
+                            return Ok(());
+                        }
                     }
                     Some(Action::Up) => {
-                        ui.selected = Some(ui.selected.map_or(0, |index| index.saturating_sub(1)));
+                        let above = view.selected_node.map_or(0, |index| index.saturating_sub(1));
+                        view.selected_node = Some(above);
                     }
                     Some(Action::Down) => {
                         let last = dashboard.nodes.len().saturating_sub(1);
-                        ui.selected = Some(ui.selected.map_or(0, |index| last.min(index + 1)));
+                        let below = view.selected_node.map_or(0, |index| last.min(index + 1));
+                        view.selected_node = Some(below);
                     }
                     Some(Action::Select(number)) => {
                         let index = dashboard.nodes.iter().position(|node| node.id.get() == number);
-                        ui.selected = index.or(ui.selected);
+                        view.selected_node = index.or(view.selected_node);
                     }
                     Some(Action::Node(action)) => match (&home, node) {
                         (Some(home), Some(id)) => {
-                            ui.message = action.progress_message(id);
+                            view.message = action.progress_message(id);
                             let running = keys::run(home.clone(), action, id, out);
                             tasks.spawn(running.map(Some).boxed());
                         }
                         (Some(_), None) => {
-                            ui.message = "no node selected: press ↑, ↓ or a node number".to_owned();
+                            let message = "no node selected: press ↑, ↓ or a node number";
+                            view.message = message.to_owned();
                         }
-                        (None, _) => ui.message = "node actions require a local cluster".to_owned(),
+                        (None, _) => {
+                            view.message = "node actions require a local cluster".to_owned();
+                        }
                     },
                     None => (),
                 }
@@ -298,9 +303,33 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
             }
             Some(done) = tasks.join_next() => {
                 if let Some(message) = done? {
-                    ui.message = message;
+                    view.message = message;
                 }
             }
         }
     }
+}
+
+/// Browses the selected topic until the user leaves it. Without a selection, it focuses the topics.
+async fn open_topic(
+    screen: &mut Screen,
+    browser: &anyhow::Result<Browser>,
+    view: &mut View,
+    dashboard: &Dashboard,
+) -> anyhow::Result<Exit> {
+    let Some((_, topic)) = view.selected_topic(dashboard) else {
+        view.focus = Focus::Topics;
+        return Ok(Exit::Back);
+    };
+    let browser = match browser {
+        Ok(browser) => browser,
+        Err(error) => {
+            view.message = format!("cannot browse: {error:#}");
+            return Ok(Exit::Back);
+        }
+    };
+    // A key that is meant for the records, such as k, must not act on a node afterwards.
+    view.selected_node = None;
+    view.selected_topic = Some(topic.name.clone());
+    Ok(browse::show_topic(screen, browser, TopicName::new(&topic.name)?).await?)
 }

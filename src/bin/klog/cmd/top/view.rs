@@ -1,15 +1,18 @@
-//! The scroll positions, name filter and help page of `klog top`, and the keys that change them.
+//! The selection, scroll positions, name filter and help page of `klog top`, and the keys that
+//! change them.
 
-use std::cell::Cell;
-use std::ops::Range;
+use crossterm::event::KeyCode;
 
-use crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
+use super::dashboard::{Dashboard, TopicRow};
+use crate::cmd::screen::Input;
+use crate::cmd::screen::table::Scroll;
 
 pub const HELP: &str = "\
 n, t, g      move the focus to nodes, topics or groups
-↑, ↓         select a node, or scroll the focused table
+↑, ↓         select a node or a topic, or scroll the groups
 PgUp, PgDn   scroll by a page
 Home, End    scroll to the first or last row
+Enter        browse the records of the selected topic
 /            filter topics and groups by name; Enter confirms
 Esc          clear the filter
 q, Ctrl-C    quit
@@ -31,8 +34,18 @@ pub enum Focus {
     Groups,
 }
 
+/// The state that the user's keys control.
 #[derive(Clone, Debug, Default)]
 pub struct View {
+    /// True for a local cluster.
+    pub has_node_actions: bool,
+    /// The selected row of the node table. There is none at first, so that keys meant for the shell
+    /// cannot act on a node.
+    pub selected_node: Option<usize>,
+    /// A name, because the rows are reordered as their rates change. `None` selects the first row.
+    pub selected_topic: Option<String>,
+    /// The progress or result of the last action.
+    pub message: String,
     pub focus: Focus,
     pub topics: Scroll,
     pub groups: Scroll,
@@ -41,76 +54,79 @@ pub struct View {
     pub shows_help: bool,
 }
 
-/// A table's scroll position. Drawing updates it, because only then is the table's height known.
-#[derive(Clone, Debug, Default)]
-pub struct Scroll {
-    first: Cell<usize>,
-    page_len: Cell<usize>,
-}
-
-impl Scroll {
-    /// Returns the visible rows.
-    pub fn window(&self, rows_count: usize, page_len: usize) -> Range<usize> {
-        self.page_len.set(page_len);
-        self.first.update(|first| first.min(rows_count.saturating_sub(page_len)));
-        self.first.get()..rows_count.min(self.first.get() + page_len)
-    }
-}
-
 impl View {
     /// Returns whether the name contains the filter, ignoring case.
     pub fn shows(&self, name: &str) -> bool {
         name.to_lowercase().contains(&self.filter.to_lowercase())
     }
 
-    /// Returns whether the event was handled. The help page and the filter prompt take every
+    pub fn shown_topics<'a>(&self, dashboard: &'a Dashboard) -> impl Iterator<Item = &'a TopicRow> {
+        dashboard.topics.iter().filter(|topic| self.shows(&topic.name))
+    }
+
+    /// Returns the table that the arrow keys move in. Only the nodes of a local cluster can be
+    /// selected.
+    pub fn active_table(&self) -> Focus {
+        if self.focus == Focus::Nodes && !self.has_node_actions {
+            Focus::Topics
+        } else {
+            self.focus
+        }
+    }
+
+    /// Returns the highlighted topic and its row.
+    pub fn selected_topic<'a>(&self, dashboard: &'a Dashboard) -> Option<(usize, &'a TopicRow)> {
+        if self.active_table() != Focus::Topics {
+            return None;
+        }
+        let rows = || self.shown_topics(dashboard).enumerate();
+        let named = rows().find(|(_, topic)| self.selected_topic.as_ref() == Some(&topic.name));
+        named.or_else(|| rows().next())
+    }
+
+    /// Returns whether the input was handled. The help page and the filter prompt take every
     /// letter, so that none acts on a node.
-    pub fn handle(&mut self, event: &Event, can_select_nodes: bool) -> bool {
-        let code = match event {
-            Event::Paste(text) if self.is_editing_filter => {
+    pub fn handle(&mut self, input: &Input, dashboard: &Dashboard) -> bool {
+        let key = match input {
+            Input::Paste(text) if self.is_editing_filter => {
                 self.filter.push_str(text.trim());
                 return true;
             }
-            Event::Key(key)
-                if key.kind != KeyEventKind::Release
-                    && (key.modifiers - KeyModifiers::SHIFT).is_empty() =>
-            {
-                key.code
-            }
-            _ => return false,
+            Input::Key(key) => *key,
+            Input::Paste(_) | Input::Control(_) | Input::Redraw | Input::Quit => return false,
         };
-
-        let Scroll { first, page_len } =
-            if self.focus == Focus::Groups { &self.groups } else { &self.topics };
-        match code {
+        match key {
             _ if self.shows_help => self.shows_help = false,
             KeyCode::Char(letter) if self.is_editing_filter => self.filter.push(letter),
             KeyCode::Backspace if self.is_editing_filter => {
                 self.filter.pop();
             }
-            KeyCode::Enter => self.is_editing_filter = false,
+            KeyCode::Enter if self.is_editing_filter => self.is_editing_filter = false,
             KeyCode::Esc | KeyCode::Char('/') => {
-                *self = View {
-                    focus: self.focus,
-                    is_editing_filter: code != KeyCode::Esc,
-                    ..View::default()
-                }
+                self.filter.clear();
+                self.is_editing_filter = key != KeyCode::Esc;
+                self.selected_topic = None;
+                self.topics.set_first(0);
+                self.groups.set_first(0);
             }
             KeyCode::Char('?') => self.shows_help = true,
             KeyCode::Char('n') => self.focus = Focus::Nodes,
             KeyCode::Char('t') => self.focus = Focus::Topics,
             KeyCode::Char('g') => self.focus = Focus::Groups,
-            KeyCode::Up | KeyCode::Down if can_select_nodes && self.focus == Focus::Nodes => {
-                return false;
+            KeyCode::Up | KeyCode::Down if self.active_table() == Focus::Nodes => return false,
+            _ if self.focus == Focus::Groups => return self.groups.handle(key),
+            _ => {
+                self.move_topic_selection(key, dashboard);
+                return self.topics.handle(key);
             }
-            KeyCode::Up => first.update(|row| row.saturating_sub(1)),
-            KeyCode::Down => first.update(|row| row.saturating_add(1)),
-            KeyCode::PageUp => first.update(|row| row.saturating_sub(page_len.get())),
-            KeyCode::PageDown => first.update(|row| row.saturating_add(page_len.get())),
-            KeyCode::Home => first.set(0),
-            KeyCode::End => first.set(usize::MAX),
-            _ => return false,
         }
         true
+    }
+
+    fn move_topic_selection(&mut self, key: KeyCode, dashboard: &Dashboard) {
+        let Some((row, _)) = self.selected_topic(dashboard) else { return };
+        let Some(row) = self.topics.row_after(key, row) else { return };
+        let topic = self.shown_topics(dashboard).take(row.saturating_add(1)).last();
+        self.selected_topic = topic.map(|topic| topic.name.clone());
     }
 }
