@@ -76,9 +76,9 @@ pub fn command() -> Subcommand {
              the last stable offset. (+N?) counts the records in partitions for which a group has \
              no committed offset.\n\nPress t or g to focus the topics or groups, and scroll with \
              Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. Enter opens the selected \
-             topic in 'klog browse'. / filters by name, and ? lists all \
-             keys.\n\nPress q or Ctrl-C to quit. In a local cluster, select a node with \
-             Up, Down or a digit, then press:\n\
+             topic in 'klog browse'. / filters by name, and ? lists all keys.\n\n\
+             Press q or Ctrl-C to quit. In a local cluster, select a node with Up, Down or a \
+             digit, then press:\n\
              k  to kill it\np  to pause it\n\
              r  to resume it\nx  to stop it gracefully\n\
              s  to start it\ni  to isolate it from the other nodes\n\
