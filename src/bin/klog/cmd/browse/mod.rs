@@ -219,8 +219,8 @@ async fn show_page(screen: &mut Screen, mut page: TopicPage) -> io::Result<Exit>
     loop {
         page.list.request_pages();
         screen.draw(&mut |frame| draw::draw(frame, &mut page))?;
+        // Neither branch has priority: a key that is held down must not keep records from loading.
         tokio::select! {
-            biased;
             input = screen.next() => {
                 if let Some(exit) = page.handle(input?) {
                     return Ok(exit);
