@@ -1,6 +1,7 @@
 //! The client subcommands of `klog`.
 
 mod avro_files;
+mod browse;
 mod consume;
 mod consumer_protocol;
 mod follow;

@@ -1,9 +1,6 @@
 //! `klog top` with and without a terminal, and `klog bench failover`, which kills nodes in the same
 //! way as `top`'s keys.
 
-#[path = "browse.rs"]
-mod browse;
-
 use std::fs;
 use std::process::Command;
 

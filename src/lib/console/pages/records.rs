@@ -1,7 +1,6 @@
 //! The record list: its page, the stream that fills it, and exports.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use axum::http::header;
@@ -21,8 +20,6 @@ use crate::toolkit::backward_search::{Order, Page};
 use crate::toolkit::format::csv_output::CsvWriter;
 use crate::toolkit::format::jsonl;
 use crate::toolkit::format::record::RecordView;
-use crate::toolkit::range_reader::Ranges;
-use crate::types::{CollectMap as _, Offset};
 
 const PAGE_LEN: usize = 50;
 /// A search stops at the first complete round of windows after this time, and offers to continue.
@@ -30,7 +27,6 @@ const SEARCH_TIME: Duration = Duration::from_secs(30);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(120);
 const TAIL_TIME_MAX: Duration = Duration::from_secs(8 * 3600);
 const EXPORT_TIME_MAX: Duration = Duration::from_secs(600);
-const QUICK_ROUND: Duration = Duration::from_millis(500);
 const TAIL_INTERVAL: Duration = Duration::from_millis(400);
 const EXPORT_CHUNK_BYTES: usize = 64 << 10;
 
@@ -123,7 +119,7 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
             if done {
                 break;
             }
-            read_windows(&mut scanner, &mut page, &ranges)?;
+            scanner.read_windows(&mut page, &ranges, |view, jq| Some(Row::of(view, jq)))?;
         }
 
         if !request.has("tail") {
@@ -132,22 +128,6 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
         cursor.clear();
         output.wait(tokio::time::sleep(TAIL_INTERVAL))?;
     }
-}
-
-fn read_windows(scanner: &mut Scanner<'_>, page: &mut Page<Row>, ranges: &Ranges) -> Result<()> {
-    let started = Instant::now();
-    let windows = page.windows();
-    let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
-    let ranges = ranges
-        .keys()
-        .filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?)))
-        .collect_map();
-    let timestamps = scanner.read(ranges, &mut |view, _, results| {
-        page.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
-        Ok(())
-    })?;
-    page.complete(&windows, &timestamps, started.elapsed() < QUICK_ROUND);
-    Ok(())
 }
 
 struct Row {
