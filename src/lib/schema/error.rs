@@ -70,6 +70,24 @@ impl fmt::Display for DataError {
 
 impl std::error::Error for DataError {}
 
+/// Something in a payload that the reference libraries read past, but that suggests a wrong schema.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Anomaly {
+    /// What was found.
+    pub kind: AnomalyKind,
+    /// Its first occurrence in the payload.
+    pub error: DataError,
+}
+
+/// The kinds of [`Anomaly`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AnomalyKind {
+    /// A Protobuf field has another wire type than its declaration. It is read as an unknown field.
+    WireType,
+    /// Bytes follow an Avro value. They are ignored.
+    TrailingBytes,
+}
+
 /// One reason why a reader's schema cannot read a writer's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incompatibility {

@@ -135,6 +135,12 @@ pub(super) fn write_scalar(value: impl serde::Serialize, out: &mut Vec<u8>) {
     serde_json::to_writer(out, &value).expect("writing a scalar to memory cannot fail");
 }
 
+/// Replaces invalid UTF-8 with U+FFFD. For valid text, it is faster than `from_utf8_lossy` alone.
+#[inline]
+pub(super) fn lossy_text(bytes: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
+}
+
 /// Ends an array or an object whose elements were each written with a trailing comma.
 pub(super) fn close(bracket: u8, out: &mut Vec<u8>) {
     out.pop_if(|last| *last == b',');
@@ -154,7 +160,7 @@ pub(super) fn write_compact(mut json: &[u8], out: &mut Vec<u8>) {
 
 /// Replaces `//` and `/* */` comments with spaces, which keeps the line numbers of errors. Avro's
 /// Java parser allows comments.
-pub(super) fn without_comments(mut text: &str) -> String {
+pub(crate) fn without_comments(mut text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     while let Some(at) = text.find(['"', '/']) {
         let (before, rest) = text.split_at(at);

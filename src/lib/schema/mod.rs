@@ -20,8 +20,10 @@ use std::fmt;
 use std::sync::Arc;
 
 pub use avro::container::ContainerReader;
+pub(crate) use avro::container::decode_container;
 pub use columns::{CellType, Column};
-pub use error::{DataError, Incompatibility, SchemaError};
+pub use error::{Anomaly, AnomalyKind, DataError, Incompatibility, SchemaError};
+pub(crate) use json::without_comments;
 
 /// The language of a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -173,7 +175,7 @@ impl Schema {
 
     /// Appends `payload`, which has no schema id prefix, to `out` as one line of JSON. An error
     /// leaves `out` unchanged.
-    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
         let start = out.len();
         let decoded = self.format.decode(payload, out);
         if decoded.is_err() {
@@ -233,6 +235,6 @@ trait Format: Any + Send + Sync {
         writer: &Schema,
     ) -> Option<Vec<Incompatibility>>;
     fn has_field(&self, name: &str) -> bool;
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError>;
+    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError>;
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError>;
 }

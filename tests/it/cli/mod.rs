@@ -3,6 +3,8 @@
 mod avro_files;
 mod consume;
 mod consumer_protocol;
+mod exec;
+mod exec_crashes;
 mod follow;
 mod group;
 mod input_limits;

@@ -22,10 +22,28 @@ fn node_with_registry() -> (Node, String) {
     (node, url)
 }
 
+/// Returns the URL of a server that closes every connection.
+fn broken_registry() -> String {
+    let broken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", broken.local_addr().unwrap());
+    std::thread::spawn(move || broken.incoming().for_each(drop));
+    url
+}
+
 #[test]
 fn records_with_schemas() {
     let (node, url) = node_with_registry();
     check_against("schemas", &node, &[("KLOG_SCHEMA_REGISTRY_URL", &url), ("SCHEMAS", SCHEMAS)]);
+}
+
+#[test]
+fn bad_records() {
+    let (node, url) = node_with_registry();
+    check_against(
+        "bad_records",
+        &node,
+        &[("REGISTRY", &url), ("BROKEN_REGISTRY", &broken_registry())],
+    );
 }
 
 #[test]
@@ -52,10 +70,7 @@ fn only_a_terminal_decodes_by_default() {
         0,
     );
 
-    // This server closes every connection.
-    let broken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let unreachable = format!("--registry http://{}", broken.local_addr().unwrap());
-    std::thread::spawn(move || broken.incoming().for_each(drop));
+    let unreachable = format!("--registry {}", broken_registry());
 
     for (flags, expected, failures_count, code) in [
         ("", r#"{"name":"Ada"}"#, 1, 0),

@@ -130,7 +130,13 @@ const CONSUME: &[Rule] = &[
     ("--max-messages --num -n", Alias("--count={}")),
     ("--partition", Alias("--partitions={}")),
     ("--include --whitelist", Alias("--regex --topic={}")),
-    ("--timeout-ms", Alias("--timeout={}ms")),
+    (
+        "--timeout-ms",
+        Convert(|value| {
+            let unit = if value.ends_with(|last: char| last.is_ascii_digit()) { "ms" } else { "" };
+            Some(format!("--timeout={value}{unit}"))
+        }),
+    ),
     ("--isolation-level", Alias("--isolation={}")),
     ("--read-committed", Alias("--isolation=committed")),
     ("--print-control-records", Alias("--control")),
@@ -158,7 +164,7 @@ const CONSUME: &[Rule] = &[
     ("--use-schema-registry=value", Alias("--deserializer=value=auto")),
     ("--use-schema-registry=key,value --use-schema-registry", Alias("--deserializer=auto")),
     ("--regex=http://* --regex=https://*", Hint("name the schema registry with --registry URL")),
-    ("--skip-message-on-error", Hint("omit it; with --jq, write 'try (EXPR)'")),
+    ("--skip-message-on-error", Alias("--on-error=skip")),
     ("--since", Hint("use -o @TIME, such as -o @-10m")),
     ("--meta-only", Hint("use --jq 'del(.value, .value_b64)'")),
     ("--pretty-print", Hint("pipe the output of -J through 'jq .'")),
@@ -450,6 +456,8 @@ mod tests {
                 "klog produce --delivery-timeout 2s",
                 "klog produce --property=delivery.timeout.ms=2000",
             ),
+            ("klog consume --timeout-ms 500", "klog consume --timeout=500ms"),
+            ("klog consume --timeout-ms 5s", "klog consume --timeout=5s"),
             ("klog consume -Ce -n5 -fjson -- -u", "klog consume -e --count=5 --output=json -- -u"),
             (
                 "klog cluster run app --bootstrap-server x",

@@ -28,6 +28,7 @@ impl Output {
         Progress {
             enabled: self.shows_progress(),
             started: Instant::now(),
+            hidden_since: Instant::now(),
             label: label.to_owned(),
             length,
             unit,
@@ -76,6 +77,7 @@ pub enum Unit {
 pub struct Progress {
     enabled: bool,
     started: Instant,
+    hidden_since: Instant,
     label: String,
     length: Option<u64>,
     unit: Unit,
@@ -96,7 +98,7 @@ impl Progress {
         if !self.enabled {
             return;
         }
-        if self.bar.is_none() && self.started.elapsed() > DRAW_DELAY {
+        if self.bar.is_none() && self.hidden_since.elapsed() > DRAW_DELAY {
             self.bar = Some(self.draw(position));
         }
         if let Some(bar) = &self.bar {
@@ -141,11 +143,22 @@ impl Progress {
         register_as_active(bar)
     }
 
-    /// Erases the bar permanently.
-    pub fn clear(&mut self) {
+    /// Returns whether the bar may still appear.
+    pub fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+
+    /// Erases the bar for at least a second.
+    pub fn hide(&mut self) {
         if let Some(bar) = self.bar.take() {
             bar.finish_and_clear();
         }
+        self.hidden_since = Instant::now();
+    }
+
+    /// Erases the bar permanently.
+    pub fn clear(&mut self) {
+        self.hide();
         self.enabled = false;
     }
 }

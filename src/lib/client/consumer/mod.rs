@@ -482,6 +482,15 @@ impl Consumer {
         }
     }
 
+    /// Returns whether the coordinator has confirmed the membership within `session.timeout.ms`.
+    ///
+    /// If not, other members may already own the partitions. [`Event::Lost`] reports that only once
+    /// the coordinator is reachable again.
+    #[doc(hidden)]
+    pub fn has_session(&self) -> bool {
+        self.shared.state().session_end.is_some_and(|end| Instant::now() < end)
+    }
+
     /// Returns whether a queued event revokes this partition or reports it lost. If so, its
     /// unprocessed records can be dropped: the next owner resumes from the committed offset.
     pub fn is_revocation_pending(&self, tp: &TopicPartition) -> bool {

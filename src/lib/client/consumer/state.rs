@@ -66,6 +66,9 @@ pub(super) struct State {
     /// The identity that commits use.
     pub(super) membership: Membership,
     pub(super) last_poll: Instant,
+    /// When the coordinator may remove the member, unless it responds before. `None` outside the
+    /// group.
+    pub(super) session_end: Option<Instant>,
     /// The error that stopped the heartbeat task.
     pub(super) fatal: Option<ClientError>,
 }
@@ -167,6 +170,7 @@ impl Shared {
             coordinator_failure: None,
             membership: Membership::default(),
             last_poll: Instant::now(),
+            session_end: None,
             fatal: None,
         };
         Shared {

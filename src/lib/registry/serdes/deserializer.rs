@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use super::payload::PayloadCodec;
+use super::payload::{Payload, PayloadCodec};
 use super::prefix::Tagged;
 use super::{LocalSchema, Primitive, RecordPart, SchemaId, SerdeError};
 use crate::registry::{RegistryClient, RegistryError};
-use crate::schema::{DataError, SchemaType};
+use crate::schema::{Anomaly, DataError, SchemaType, decode_container};
 
 /// Binary data can look like any number of ids. The cache is emptied at this size.
 const CACHED_SCHEMAS_MAX: usize = 1000;
@@ -14,11 +14,11 @@ const CACHED_SCHEMAS_MAX: usize = 1000;
 /// How to decode a key or a value.
 #[derive(Clone, Debug)]
 pub enum Decoding {
-    /// With the registry if the record has a schema id, and otherwise not at all.
+    /// With the registry if the record has a schema id. Otherwise only if it is an Avro container.
     Auto,
     /// Not at all.
     Raw,
-    /// With the registry. Every record must name a schema of this type.
+    /// With the registry. Every record must name a schema of this type, or be a container of it.
     Registered(SchemaType),
     /// As numbers or a UUID.
     Primitive(Primitive),
@@ -51,6 +51,16 @@ pub struct Decoded {
     pub schema: Option<(SchemaType, SchemaId)>,
     /// False for unquoted text, such as a UUID.
     pub is_json: bool,
+}
+
+impl Decoded {
+    /// Describes an anomaly of the payload, with the id of its schema.
+    pub fn describe(&self, anomaly: &Anomaly) -> String {
+        match self.schema {
+            Some((_, id)) => format!("{} (schema {id})", anomaly.error),
+            None => anomaly.error.to_string(),
+        }
+    }
 }
 
 /// Decodes keys or values, and caches the schemas that they name.
@@ -91,6 +101,8 @@ impl Deserializer {
 
     /// Appends the decoded form of `bytes`, or returns `None` if they are to be shown unchanged.
     /// `header` is the value of the last [schema id header](RecordPart::header).
+    ///
+    /// An [`Anomaly`] is an error. A caller that can show a warning uses [`Self::decode_lenient`].
     pub fn decode(
         &mut self,
         topic: &str,
@@ -98,6 +110,32 @@ impl Deserializer {
         header: Option<&[u8]>,
         out: &mut Vec<u8>,
     ) -> Result<Option<Decoded>, SerdeError> {
+        let start = out.len();
+        match self.decode_lenient(topic, bytes, header, out)? {
+            Some((decoded, Some(anomaly))) => {
+                out.truncate(start);
+                Err(SerdeError::Data(decoded.describe(&anomaly)))
+            }
+            Some((decoded, None)) => Ok(Some(decoded)),
+            None => Ok(None),
+        }
+    }
+
+    /// Like [`Self::decode`], but reads past an [`Anomaly`] and returns it.
+    pub fn decode_lenient(
+        &mut self,
+        topic: &str,
+        bytes: &[u8],
+        header: Option<&[u8]>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<(Decoded, Option<Anomaly>)>, SerdeError> {
+        if header.is_none()
+            && let Some(json) = self.read_container(bytes)?
+        {
+            out.extend_from_slice(&json);
+            return Ok(Some((Decoded { schema: None, is_json: true }, None)));
+        }
+
         let tagged = Tagged::read(bytes, header);
         // A small big-endian number looks like id 0.
         let has_id =
@@ -108,12 +146,12 @@ impl Deserializer {
             Decoding::Registered(schema_type) => Some(*schema_type),
             Decoding::Primitive(primitive) => {
                 let is_json = primitive.decode(bytes, out)?;
-                return Ok(Some(Decoded { schema: None, is_json }));
+                return Ok(Some((Decoded { schema: None, is_json }, None)));
             }
             Decoding::Local(local) => {
                 let tagged = if has_id && !local.is_bare { tagged } else { None };
-                let is_json = decode_local(local, bytes, tagged, out)?;
-                return Ok(Some(Decoded { schema: None, is_json }));
+                let Payload { is_json, anomaly } = decode_local(local, bytes, tagged, out)?;
+                return Ok(Some((Decoded { schema: None, is_json }, anomaly)));
             }
         };
 
@@ -141,9 +179,29 @@ impl Deserializer {
             return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
         }
 
-        let is_json = decode_tagged(codec, tagged, out)
+        let Payload { is_json, anomaly } = decode_tagged(codec, tagged, out)
             .map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
-        Ok(Some(Decoded { schema: Some((schema_type, id)), is_json }))
+        Ok(Some((Decoded { schema: Some((schema_type, id)), is_json }, anomaly)))
+    }
+
+    /// Returns the JSON of an Avro object container, which brings its own schema. Returns `None`
+    /// for other bytes, and if the decoding excludes Avro.
+    fn read_container(&self, bytes: &[u8]) -> Result<Option<Vec<u8>>, SerdeError> {
+        let local = match &self.decoding {
+            Decoding::Auto | Decoding::Registered(SchemaType::Avro) => None,
+            Decoding::Local(local) if local.codec.schema.schema_type() == SchemaType::Avro => {
+                Some(local)
+            }
+            Decoding::Raw
+            | Decoding::Registered(_)
+            | Decoding::Primitive(_)
+            | Decoding::Local(_) => return Ok(None),
+        };
+        match decode_container(bytes).transpose() {
+            // A value without a schema id can start with the magic bytes by chance.
+            Err(_) if local.is_some_and(|local| local.codec.fits(bytes)) => Ok(None),
+            json => json.map_err(|error| SerdeError::Data(error.to_string())),
+        }
     }
 
     fn switch_to(&mut self, topic: &str) {
@@ -195,12 +253,12 @@ fn decode_tagged(
     codec: &PayloadCodec,
     mut tagged: Tagged<'_>,
     out: &mut Vec<u8>,
-) -> Result<bool, DataError> {
+) -> Result<Payload, DataError> {
     if codec.schema.schema_type() != SchemaType::Protobuf {
         return codec.decode(tagged.payload, out);
     }
     let indexes = tagged.take_indexes()?;
-    codec.schema.decode_message(&indexes, tagged.payload, out).map(|()| true)
+    codec.schema.decode_message(&indexes, tagged.payload, out).map(Payload::json)
 }
 
 /// Decodes with a schema file, skipping a schema id if there is one.
@@ -209,7 +267,7 @@ fn decode_local(
     bytes: &[u8],
     tagged: Option<Tagged<'_>>,
     out: &mut Vec<u8>,
-) -> Result<bool, SerdeError> {
+) -> Result<Payload, SerdeError> {
     let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
 
     if local.names_message {
@@ -232,20 +290,15 @@ fn decode_local(
     // Only an Avro payload can itself start with a zero byte.
     let may_be_bare =
         local.codec.schema.schema_type() == SchemaType::Avro && tagged.payload.len() < bytes.len();
-    if may_be_bare {
-        let start = out.len();
-        if let Ok(is_json) = local.codec.decode(bytes, out) {
-            let without_id = local.codec.decode(tagged.payload, out);
-            if without_id.is_err() {
-                return Ok(is_json);
-            }
-            out.truncate(start);
+    if may_be_bare && local.codec.fits(bytes) {
+        if local.codec.fits(tagged.payload) {
             return Err(SerdeError::Data(
                 "the first 5 bytes could be a schema id or data; use the registry for an id, or \
                  bare:FILE for data"
                     .into(),
             ));
         }
+        return Ok(local.codec.decode(bytes, out)?);
     }
 
     Ok(decode_tagged(&local.codec, tagged, out)?)

@@ -12,7 +12,7 @@ use super::{SerdeError, imports, split_message};
 use crate::registry::{
     Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to,
 };
-use crate::schema::{ResolvedReference, Schema, SchemaType};
+use crate::schema::{ResolvedReference, Schema, SchemaType, without_comments};
 use crate::types::CollectMap as _;
 
 const FILE_BYTES_MAX: usize = 16 << 20;
@@ -25,6 +25,8 @@ pub struct FileSelector<'a> {
     pub path: &'a Path,
     /// Whether records have no schema id.
     pub is_bare: bool,
+    /// The directories in which Protobuf imports are looked up first.
+    pub proto_path: &'a [PathBuf],
     message: Option<&'a str>,
 }
 
@@ -41,7 +43,7 @@ pub struct LocalSchema {
 impl<'a> FileSelector<'a> {
     /// Returns `None` unless the argument has a schema extension or starts with `bare:`, `/`, `./`
     /// or `../`.
-    pub fn parse(text: &'a str) -> Option<FileSelector<'a>> {
+    pub fn parse(text: &'a str, proto_path: &'a [PathBuf]) -> Option<FileSelector<'a>> {
         let bare = text.strip_prefix("bare:");
         let name = bare.unwrap_or(text);
         let (name, message) =
@@ -51,7 +53,7 @@ impl<'a> FileSelector<'a> {
             type_by_extension(path).is_some() || name.to_ascii_lowercase().ends_with(".json");
         let is_file = has_extension
             || ["bare:", "/", "./", "../"].iter().any(|start| text.starts_with(start));
-        is_file.then_some(FileSelector { path, is_bare: bare.is_some(), message })
+        is_file.then_some(FileSelector { path, is_bare: bare.is_some(), proto_path, message })
     }
 
     /// Reads and parses the file and its imports.
@@ -60,7 +62,7 @@ impl<'a> FileSelector<'a> {
     }
 
     pub(super) fn load_file(&self) -> Result<(SchemaFile, LocalSchema), SerdeError> {
-        let file = SchemaFile::load(self.path, None, &[])?;
+        let file = SchemaFile::load_with_proto_path(self.path, None, &[], self.proto_path)?;
         let schema =
             file.parse()?.with_message(self.message).map_err(|error| invalid(self.path, &error))?;
         Ok((
@@ -82,6 +84,7 @@ pub struct SchemaFile {
     /// Each file with its reference name, after the files that it imports.
     imports: Vec<(String, SourceFile)>,
     provided: Vec<Reference>,
+    proto_path: Vec<PathBuf>,
     /// Imports without a file. They are not an error if another file defines them.
     missing: Vec<String>,
 }
@@ -102,6 +105,19 @@ impl SchemaFile {
         schema_type: Option<SchemaType>,
         provided: &[Reference],
     ) -> Result<SchemaFile, SerdeError> {
+        SchemaFile::load_with_proto_path(path, schema_type, provided, &[])
+    }
+
+    /// Like [`SchemaFile::load`], but looks up Protobuf imports in these directories first.
+    pub fn load_with_proto_path(
+        path: &Path,
+        schema_type: Option<SchemaType>,
+        provided: &[Reference],
+        proto_path: &[PathBuf],
+    ) -> Result<SchemaFile, SerdeError> {
+        if let Some(directory) = proto_path.iter().find(|directory| !directory.is_dir()) {
+            return Err(invalid(directory, &"the import path is not a directory"));
+        }
         let text = read(path).map_err(|error| invalid(path, &error))?;
         let schema_type =
             schema_type.or(type_by_extension(path)).unwrap_or_else(|| type_by_content(path, &text));
@@ -110,6 +126,7 @@ impl SchemaFile {
             root: SourceFile::default(),
             imports: vec![],
             provided: provided.to_vec(),
+            proto_path: proto_path.to_vec(),
             missing: vec![],
         };
         file.root = file.load_imports(path, text, &[])?;
@@ -210,7 +227,8 @@ impl SchemaFile {
                      same directory)"
                 }
                 SchemaType::Protobuf => {
-                    " (searched the file's directory, its parents and the current directory)"
+                    " (searched the import path, the file's directory, its parents and the current \
+                     directory)"
                 }
                 SchemaType::Json => " (no such file relative to the referring one)",
             };
@@ -248,7 +266,7 @@ impl SchemaFile {
             if self.provided.iter().any(|reference| reference.name == *name) {
                 continue;
             }
-            let found = imports::locate(self.schema_type, name, &absolute)
+            let found = imports::locate(self.schema_type, name, &absolute, &self.proto_path)
                 .and_then(|path| path.canonicalize().ok());
             let found = found.filter(|found| *found != absolute);
             let loaded = self.imports.iter().find(|(known, _)| known == name);
@@ -330,9 +348,11 @@ pub(super) fn type_by_extension(path: &Path) -> Option<SchemaType> {
 }
 
 /// Avro schemas are often saved as `.json` too. A type that both languages have, such as `string`,
-/// counts as JSON Schema.
-fn type_by_content(path: &Path, text: &str) -> SchemaType {
-    let json: Value = serde_json::from_str(text).unwrap_or_default();
+/// counts as JSON Schema, unless the file has comments, which only Avro allows.
+fn type_by_content(path: &Path, source: &str) -> SchemaType {
+    let text = without_comments(source);
+    let has_comments = text != source;
+    let json: Value = serde_json::from_str(&text).unwrap_or_default();
     let mut innermost = &json;
     while innermost["items"].is_object() || innermost["items"].is_string() {
         innermost = &innermost["items"];
@@ -342,7 +362,7 @@ fn type_by_content(path: &Path, text: &str) -> SchemaType {
         matches!(
             name,
             "record" | "enum" | "fixed" | "map" | "int" | "long" | "float" | "double" | "bytes"
-        )
+        ) || has_comments && matches!(name, "string" | "boolean" | "null")
     };
     if json.get("$schema").is_none()
         && (json.is_array()

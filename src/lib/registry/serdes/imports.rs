@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::schema::{Schema, SchemaError, SchemaType};
+use crate::schema::{Schema, SchemaError, SchemaType, without_comments};
 
 const AVRO_TYPES: &[&str] = &[
     "null", "boolean", "int", "long", "float", "double", "bytes", "string", "record", "error",
@@ -15,7 +15,7 @@ const AVRO_TYPES: &[&str] = &[
 /// Returns the names of the references that a schema needs. Invalid JSON is left for the schema
 /// parser to report.
 pub(super) fn names(schema_type: SchemaType, text: &str) -> Result<Vec<String>, SchemaError> {
-    let json = serde_json::from_str(text).unwrap_or_default();
+    let json = serde_json::from_str(&without_comments(text)).unwrap_or_default();
     let mut used = BTreeSet::new();
     let mut defined = BTreeSet::new();
     match schema_type {
@@ -26,12 +26,20 @@ pub(super) fn names(schema_type: SchemaType, text: &str) -> Result<Vec<String>, 
     Ok(used.difference(&defined).cloned().collect())
 }
 
-/// Returns the file for a name that `importer`, an absolute path, refers to.
-pub(super) fn locate(schema_type: SchemaType, name: &str, importer: &Path) -> Option<PathBuf> {
+/// Returns the file for a name that `importer`, an absolute path, refers to. Protobuf imports are
+/// looked up in `proto_path` first.
+pub(super) fn locate(
+    schema_type: SchemaType,
+    name: &str,
+    importer: &Path,
+    proto_path: &[PathBuf],
+) -> Option<PathBuf> {
     let directory = importer.parent()?;
     match schema_type {
-        SchemaType::Protobuf => directory
-            .ancestors()
+        SchemaType::Protobuf => proto_path
+            .iter()
+            .map(PathBuf::as_path)
+            .chain(directory.ancestors())
             .chain([Path::new(".")])
             .map(|root| root.join(name))
             .find(|path| path.is_file()),
@@ -50,7 +58,7 @@ fn locate_avro(name: &str, directory: &Path) -> Option<PathBuf> {
             continue;
         }
         let Ok(text) = super::file::read(&path) else { continue };
-        let Ok(schema) = serde_json::from_str(&text) else { continue };
+        let Ok(schema) = serde_json::from_str(&without_comments(&text)) else { continue };
         if avro_definition(&schema, "").as_deref() != Some(name) {
             continue;
         }

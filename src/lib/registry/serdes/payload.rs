@@ -4,12 +4,25 @@
 use serde_json::Value;
 
 use super::prefix::{read_count, write_count};
-use crate::schema::{DataError, Scalars, Schema, SchemaType};
+use crate::schema::{Anomaly, DataError, Scalars, Schema, SchemaType};
 
 #[derive(Clone, Debug)]
 pub(super) struct PayloadCodec {
     pub schema: Schema,
     shape: Shape,
+}
+
+/// Describes a decoded payload.
+pub(super) struct Payload {
+    /// False for unquoted text.
+    pub is_json: bool,
+    pub anomaly: Option<Anomaly>,
+}
+
+impl Payload {
+    pub fn json(anomaly: Option<Anomaly>) -> Payload {
+        Payload { is_json: true, anomaly }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -42,24 +55,29 @@ impl PayloadCodec {
         PayloadCodec { schema, shape }
     }
 
-    /// Appends the payload and returns whether it is JSON, as opposed to unquoted text.
-    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<bool, DataError> {
+    /// Appends the payload as JSON or as unquoted text.
+    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Payload, DataError> {
         let start = out.len();
         if self.shape == Shape::Bytes {
             let mut sized = Vec::new();
             write_count(&mut sized, payload.len());
             sized.extend_from_slice(payload);
-            return self.schema.decode(&sized, out).map(|()| true);
+            return self.schema.decode(&sized, out).map(Payload::json);
         }
-        self.schema.decode(payload, out)?;
+        let anomaly = self.schema.decode(payload, out)?;
         if self.shape == Shape::Text
             && let Ok(text) = serde_json::from_slice::<String>(&out[start..])
             && !self.reads_as_json(text.as_bytes())
         {
             out.splice(start.., text.into_bytes());
-            return Ok(false);
+            return Ok(Payload { is_json: false, anomaly });
         }
-        Ok(true)
+        Ok(Payload::json(anomaly))
+    }
+
+    /// Returns whether the schema describes all of `payload`.
+    pub fn fits(&self, payload: &[u8]) -> bool {
+        self.decode(payload, &mut Vec::new()).is_ok_and(|decoded| decoded.anomaly.is_none())
     }
 
     pub fn encode(

@@ -9,6 +9,9 @@ use super::decode::decode_first;
 use crate::schema::Origin;
 use crate::schema::error::excerpt;
 
+const MAGIC: &[u8] = b"Obj\x01";
+/// The limit for the JSON of a container that is a record's key or value.
+const VALUE_JSON_BYTES_MAX: usize = 64 << 20;
 const SYNC_BYTES: usize = 16;
 /// The limit for the header, and for a block before and after decompression.
 const BLOCK_BYTES_MAX: usize = 256 << 20;
@@ -151,6 +154,28 @@ impl<R: Read> Read for ContainerReader<R> {
             }
         }
     }
+}
+
+/// Converts a container that is a record's key or value to one line of JSON: its only record, or
+/// else an array of its records. Returns `None` if `bytes` do not start like a container.
+pub(crate) fn decode_container(bytes: &[u8]) -> Option<io::Result<Vec<u8>>> {
+    bytes.strip_prefix(MAGIC).map(read_to_json)
+}
+
+fn read_to_json(after_magic: &[u8]) -> io::Result<Vec<u8>> {
+    let mut reader = ContainerReader::new(after_magic);
+    let mut json = Vec::new();
+    reader.by_ref().take(VALUE_JSON_BYTES_MAX as u64 + 1).read_to_end(&mut json)?;
+    if json.len() > VALUE_JSON_BYTES_MAX {
+        let limit_mib = VALUE_JSON_BYTES_MAX >> 20;
+        return Err(reader.error(&format!("its records expand to more than {limit_mib} MiB")));
+    }
+    json.pop();
+    if reader.records_count == 1 {
+        return Ok(json);
+    }
+    let items: Vec<&[u8]> = json.split(|byte| *byte == b'\n').collect();
+    Ok([&b"["[..], &items.join(&b','), b"]"].concat())
 }
 
 /// The unparsed part of a header or a block.

@@ -1,29 +1,32 @@
 //! Converts Avro's binary encoding to JSON text in one pass.
+//!
+//! Like Avro's Java library, it reads a decimal that exceeds its precision, replaces invalid UTF-8
+//! with U+FFFD, and ignores bytes after the value.
+
+use std::borrow::Cow;
 
 use super::decimal::Decimal;
 use super::{
     AvroSchema, Binary, DURATION_PARTS, JsonKind, OutputLimit, Record, Temporal, Type, TypeId,
     Union,
 };
-use crate::schema::DataError;
-use crate::schema::error::excerpt;
-use crate::schema::json::{close, write_scalar};
+use crate::schema::json::{close, lossy_text, write_scalar};
+use crate::schema::{Anomaly, AnomalyKind, DataError};
 
 pub(super) fn decode(
     schema: &AvroSchema,
     payload: &[u8],
     out: &mut Vec<u8>,
-) -> Result<(), DataError> {
-    let mut decoder =
-        Decoder { schema, input: Input(payload), limit: OutputLimit::new(payload, out), out };
-    decoder.value(schema.root, 0).map_err(|error| *error)?;
-    match decoder.input.0.len() {
-        0 => Ok(()),
-        left => Err(DataError::new(
-            format!("a payload of {} bytes", payload.len() - left),
-            format!("{} bytes", payload.len()),
-        )),
+) -> Result<Option<Anomaly>, DataError> {
+    let value_len = decode_first(schema, payload, out)?;
+    if value_len == payload.len() {
+        return Ok(None);
     }
+    let error = DataError::new(
+        format!("a payload of {value_len} bytes"),
+        format!("{} bytes", payload.len()),
+    );
+    Ok(Some(Anomaly { kind: AnomalyKind::TrailingBytes, error }))
 }
 
 /// Converts the first of several concatenated values, and returns its length.
@@ -95,7 +98,7 @@ impl Decoder<'_> {
             Type::Long(temporal) => write_integer(input.long()?, *temporal, out),
             Type::Float => write_float(f32::from_le_bytes(input.array()?), out),
             Type::Double => write_float(f64::from_le_bytes(input.array()?), out),
-            Type::String => write_scalar(input.string()?, out),
+            Type::String => write_scalar(&*input.string()?, out),
             Type::Bytes(binary) => return write_binary(input.bytes()?, *binary, out),
             Type::Fixed(_, size, binary) => return write_binary(input.take(*size)?, *binary, out),
             Type::Enum(_, enumeration) => {
@@ -140,10 +143,10 @@ impl Decoder<'_> {
         let mut left = 0;
         while self.input.next_item(&mut left)? {
             let key = self.input.string()?;
-            write_scalar(key, self.out);
+            write_scalar(&*key, self.out);
             self.out.push(b':');
             self.value(values, depth)
-                .map_err(|error| Failure::Nested(error.in_field(key).into()))?;
+                .map_err(|error| Failure::Nested(error.in_field(&key).into()))?;
             self.out.push(b',');
         }
         close(b'}', self.out);
@@ -230,15 +233,9 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
             }
             out.push(b'"');
         }
-        Binary::Decimal { precision, scale } => {
-            let decimal = Decimal::from_bytes(bytes, scale as i32)
-                .ok_or_else(|| found(format_args!("{} bytes", bytes.len())))?;
-            let start = out.len();
-            decimal.write(out);
-            if decimal.precision() > precision {
-                return Err(found(excerpt(&String::from_utf8_lossy(&out[start..]))));
-            }
-        }
+        Binary::Decimal { scale, .. } => Decimal::from_bytes(bytes, scale as i32)
+            .ok_or_else(|| found(format_args!("{} bytes", bytes.len())))?
+            .write(out),
         Binary::BigDecimal => {
             big_decimal(bytes).ok_or_else(|| found("a malformed or overlong number"))?.write(out)
         }
@@ -304,8 +301,8 @@ impl<'a> Input<'a> {
         self.take(len.try_into().map_err(|_| found(format_args!("length {len}")))?)
     }
 
-    fn string(&mut self) -> Result<&'a str, Failure> {
-        str::from_utf8(self.bytes()?).map_err(|_| found("invalid UTF-8"))
+    fn string(&mut self) -> Result<Cow<'a, str>, Failure> {
+        Ok(lossy_text(self.bytes()?))
     }
 
     fn choice<'t, T>(&mut self, choices: &'t [T]) -> Result<&'t T, Failure> {

@@ -21,8 +21,8 @@ use std::collections::HashMap;
 use super::error::excerpt;
 use super::json::{DEPTH_MAX, Json, without_comments};
 use super::{
-    CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars,
-    Schema, SchemaError,
+    Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
+    Scalars, Schema, SchemaError,
 };
 use canonical::PropertyOrder;
 use temporal::Temporal;
@@ -135,7 +135,7 @@ impl Format for AvroSchema {
         matches!(self.get(self.root), Type::Record(_, record) if record.by_name.contains_key(name))
     }
 
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
         decode::decode(self, payload, out)
     }
 

@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 
 use super::json::{Json, malformed, write_compact};
 use super::{
-    CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars,
-    Schema, SchemaError,
+    Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
+    Scalars, Schema, SchemaError,
 };
 use documents::Documents;
 use graph::{Graph, ROOT};
@@ -100,7 +100,7 @@ impl Format for JsonSchema {
         self.graph.nodes[ROOT].properties.contains_key(name)
     }
 
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
         let value = serde_json::from_slice(payload).map_err(malformed)?;
         match (self.validator(), self.origin) {
             (Ok(validator), _) => validate::validate(validator, &self.graph, &value)?,
@@ -109,18 +109,19 @@ impl Format for JsonSchema {
             (Err(error), Origin::New) => return Err(error.clone()),
         }
         write_compact(payload, out);
-        Ok(())
+        Ok(None)
     }
 
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
         self.validator().as_ref().map_err(Clone::clone)?;
         match scalars {
-            Scalars::Typed => self.decode(json, out),
+            Scalars::Typed => self.decode(json, out)?,
             Scalars::CsvCells => self.decode(
                 cells::typed_row(&self.graph, &Json::parse_data(json)?).to_text().as_bytes(),
                 out,
-            ),
-        }
+            )?,
+        };
+        Ok(())
     }
 }
 

@@ -15,9 +15,9 @@ use prost_reflect::prost::encoding::{
 
 use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, deeper};
 use super::well_known::{self, JsonForm, ScalarForm};
-use crate::schema::DataError;
 use crate::schema::avro::decimal::Decimal;
-use crate::schema::json::{close, write_scalar};
+use crate::schema::json::{close, lossy_text, write_scalar};
+use crate::schema::{Anomaly, AnomalyKind, DataError};
 
 /// Field names and defaults make the JSON larger than the payload, by a factor that the schema
 /// chooses.
@@ -31,11 +31,13 @@ pub(super) fn decode(
     indexes: &[usize],
     payload: &[u8],
     out: &mut Vec<u8>,
-) -> Result<(), DataError> {
+) -> Result<Option<Anomaly>, DataError> {
     let mut stack = Vec::with_capacity(24);
     stack.push(Occurrence { bytes: payload, ..Occurrence::default() });
-    let mut decoder = Decoder { types, stack, out_len_max: out.len() + OUTPUT_BYTES_MAX, out };
-    decoder.message(types.at(indexes)?, 0..1, 0)
+    let out_len_max = out.len() + OUTPUT_BYTES_MAX;
+    let mut decoder = Decoder { types, stack, out, out_len_max, wrong_wire_type: None };
+    decoder.message(types.at(indexes)?, 0..1, 0)?;
+    Ok(decoder.wrong_wire_type.map(|error| Anomaly { kind: AnomalyKind::WireType, error }))
 }
 
 /// One value on the wire. The default is also the default of every scalar type.
@@ -58,6 +60,8 @@ struct Decoder<'a> {
     stack: Vec<Occurrence<'a>>,
     out: &'a mut Vec<u8>,
     out_len_max: usize,
+    /// The first field whose wire type differs from its declaration.
+    wrong_wire_type: Option<DataError>,
 }
 
 impl<'a> Decoder<'a> {
@@ -113,9 +117,7 @@ impl<'a> Decoder<'a> {
                 let invalid = || DataError::new(format!("a field of {}", message.name), TRUNCATED);
                 let (number, wire_type) = decode_key(&mut input).map_err(|_| invalid())?;
                 let value = read(&mut input, number, wire_type);
-                let Ok(position) =
-                    message.fields.binary_search_by_key(&number, |field| field.number)
-                else {
+                let Some(position) = self.position_of(message, number, wire_type) else {
                     self.stack.push(Occurrence {
                         field: UNKNOWN,
                         bytes: &before[..before.len() - input.len()],
@@ -126,15 +128,6 @@ impl<'a> Decoder<'a> {
 
                 let field = &message.fields[position];
                 let is_packed = wire_type != field.wire_type;
-                if is_packed
-                    && !(wire_type == WireType::LengthDelimited
-                        && field.is_repeated()
-                        && field.wire_type != WireType::StartGroup)
-                {
-                    return Err(field
-                        .mismatch(format!("wire type {}", wire_type as u8))
-                        .in_field(&field.name));
-                }
                 let value = value.ok_or_else(|| field.mismatch(TRUNCATED).in_field(&field.name))?;
                 self.stack.push(Occurrence { field: position, is_packed, ..value });
                 oneofs_count += usize::from(field.oneof.is_some());
@@ -146,6 +139,28 @@ impl<'a> Decoder<'a> {
         }
         self.stack[start..].sort_by_key(|occurrence| occurrence.field);
         Ok(start..self.stack.len())
+    }
+
+    /// Returns the position of the field that a key belongs to. As in Google's parsers, a field
+    /// with another wire type is unknown.
+    #[inline]
+    fn position_of(
+        &mut self,
+        message: &MessageType,
+        number: u32,
+        wire_type: WireType,
+    ) -> Option<usize> {
+        let position = message.fields.binary_search_by_key(&number, |field| field.number).ok()?;
+        let field = &message.fields[position];
+        let may_be_packed = field.is_repeated() && field.wire_type != WireType::StartGroup;
+        if wire_type == field.wire_type || may_be_packed && wire_type == WireType::LengthDelimited {
+            return Some(position);
+        }
+        if self.wrong_wire_type.is_none() {
+            let error = field.mismatch(format!("wire type {}", wire_type as u8));
+            self.wrong_wire_type = Some(error.in_field(&field.name));
+        }
+        None
     }
 
     /// Drops each occurrence that is followed by another member of its `oneof`.
@@ -201,7 +216,11 @@ impl<'a> Decoder<'a> {
             }
             rest.start = occurrences.end;
             self.key(&field.name);
+            let had_anomaly = self.wrong_wire_type.is_some();
             self.field(field, occurrences, depth).map_err(|error| error.in_field(&field.name))?;
+            if !had_anomaly && let Some(error) = self.wrong_wire_type.take() {
+                self.wrong_wire_type = Some(error.in_field(&field.name));
+            }
             self.out.push(b',');
         }
         self.unknown(rest);
@@ -382,6 +401,7 @@ fn write_value(
         Kind::Float => write_scalar(non_finite(float.into()), out),
         Kind::Double if double.is_finite() => write_scalar(double, out),
         Kind::Double => write_scalar(non_finite(double), out),
+        Kind::String if !field.requires_utf8 => write_scalar(&*lossy_text(bytes), out),
         Kind::String => {
             write_scalar(str::from_utf8(bytes).map_err(|_| field.mismatch("invalid UTF-8"))?, out)
         }

@@ -26,8 +26,8 @@ use prost_reflect::{FieldDescriptor, FileDescriptor, MessageDescriptor, OneofDes
 
 use super::error::excerpt;
 use super::{
-    CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars,
-    Schema, SchemaError,
+    Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
+    Scalars, Schema, SchemaError,
 };
 use print::MapEntries;
 use types::Types;
@@ -102,7 +102,7 @@ impl Format for ProtobufSchema {
         self.file.messages().any(|message| message.get_field_by_name(name).is_some())
     }
 
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
         decode::decode(self.types(), &self.message, payload, out)
     }
 
@@ -181,7 +181,7 @@ impl Schema {
         indexes: &[usize],
         payload: &[u8],
         out: &mut Vec<u8>,
-    ) -> Result<(), DataError> {
+    ) -> Result<Option<Anomaly>, DataError> {
         let schema = self
             .downcast::<ProtobufSchema>()
             .ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;

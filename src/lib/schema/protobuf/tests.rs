@@ -72,7 +72,7 @@ fn decode(schema: &Schema, payload: &[u8]) -> Result<String, String> {
     let mut out = Vec::new();
     schema
         .decode(payload, &mut out)
-        .map(|()| String::from_utf8(out).unwrap())
+        .map(|_| String::from_utf8(out).unwrap())
         .map_err(|error| error.to_string())
 }
 
@@ -175,7 +175,7 @@ fn mismatches_name_the_field_and_the_type() {
         assert_eq!(encode(&schema, json).unwrap_err(), expected);
     }
     assert_eq!(
-        decode(&schema, b"\x7a\x02\x0a\x00").unwrap_err(),
+        schema.decode(b"\x7a\x02\x0a\x00", &mut Vec::new()).unwrap().unwrap().error.to_string(),
         "field child.i32: expected int32, found wire type 2"
     );
     let missing = "field id: expected string, found no value for this required field";

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use prost_reflect::prost::encoding::WireType;
-use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{FileDescriptor, Kind, MessageDescriptor, Syntax};
 
 use super::print::type_name;
 use super::well_known::JsonForm;
@@ -49,6 +49,8 @@ pub(super) struct Field {
     pub wire_type: WireType,
     pub shape: Shape,
     pub oneof: Option<i32>,
+    /// Whether a string must be valid UTF-8. Only proto3 requires that.
+    pub requires_utf8: bool,
     message: Option<usize>,
 }
 
@@ -139,6 +141,7 @@ impl MessageType {
                         wire_type,
                         shape,
                         oneof,
+                        requires_utf8: $field.parent_file().syntax() == Syntax::Proto3,
                         message,
                     },
                     $field.json_name().to_owned(),

@@ -84,11 +84,11 @@ fn payloads_print_as_plain_json() {
             "field items[1].price: expected double, found the end of the payload",
         ),
         (COLOR, "04", "expected enum Color (RED, BLUE), found index 2"),
-        (SMALL_DECIMAL, "002710", "expected decimal(4,2), found 100.00"),
-        ("`string`", "02ff", "expected string, found invalid UTF-8"),
+        (SMALL_DECIMAL, "002710", "100.00"),
+        ("`string`", "02ff", "`\u{fffd}`"),
         ("`string`", "feffffffffffffffff01", "expected string, found the end of the payload"),
         ("`long`", "ffffffffffffffffff02", "expected long, found a number of more than 64 bits"),
-        ("`int`", "800100", "expected a payload of 2 bytes, found 3 bytes"),
+        ("`int`", "800100", "64: expected a payload of 2 bytes, found 3 bytes"),
     ];
     check(&rows, |schema, hex| {
         let payload: Vec<u8> = (0..hex.len())

@@ -158,11 +158,12 @@ fn round_trip(schema: &Schema, payload: &[u8]) -> Option<(String, Vec<u8>)> {
     let mut encoded = Vec::new();
     schema.decode(payload, &mut json).ok()?;
     let json = String::from_utf8(json).expect("UTF-8");
-    assert_eq!(
-        schema.encode(json.as_bytes(), Scalars::Typed, &mut encoded),
-        Ok(()),
-        "{schema:?}\n{json}"
-    );
+    let result = schema.encode(json.as_bytes(), Scalars::Typed, &mut encoded);
+    // A decimal that exceeds its precision is read, but never written.
+    if result.as_ref().is_err_and(|error| error.expected.contains("decimal(")) {
+        return None;
+    }
+    assert_eq!(result, Ok(()), "{schema:?}\n{json}");
     Some((json, encoded))
 }
 

@@ -32,11 +32,12 @@ fn json_schema(text: impl ToString) -> Schema {
     parse(SchemaType::Json, &text.to_string(), &[]).expect("a valid schema")
 }
 
-/// Returns the JSON or the error.
+/// Returns the JSON with its anomaly, or the error.
 fn decoded(schema: &Schema, payload: &[u8]) -> String {
     let mut out = b",".to_vec();
     match schema.decode(payload, &mut out) {
-        Ok(()) => String::from_utf8(out.split_off(1)).expect("UTF-8"),
+        Ok(None) => String::from_utf8(out.split_off(1)).expect("UTF-8"),
+        Ok(Some(anomaly)) => format!("{}: {}", String::from_utf8_lossy(&out[1..]), anomaly.error),
         Err(error) => {
             assert_eq!(out, b",");
             error.to_string()

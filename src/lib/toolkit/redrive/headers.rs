@@ -1,15 +1,16 @@
-//! Parses the error headers that Spring, Quarkus, Kafka Connect, Kafka Streams (KIP-1034) and share
-//! groups (KIP-1191) add to a dead letter.
+//! Parses the error headers that Spring, Quarkus, Kafka Connect, Kafka Streams (KIP-1034), share
+//! groups (KIP-1191) and `klog consume --dead-letter` add to a dead letter.
 
 use crate::client::Header;
 use crate::toolkit::format::record::HeaderView;
 
 /// The prefixes of headers that describe a failure, and not the record.
-const ERROR_PREFIXES: [&[u8]; 11] = [
+const ERROR_PREFIXES: [&[u8]; 12] = [
     b"kafka_dlt-",
     b"__connect.errors.",
     b"__streams.errors.",
     b"__dlq.errors.",
+    b"__klog.errors.",
     b"kafka_original-",
     b"kafka_exception-",
     b"kafka_key-exception-",
@@ -55,6 +56,8 @@ pub enum Framework {
     Connect,
     Streams,
     ShareGroup,
+    /// `klog consume --dead-letter`.
+    Klog,
 }
 
 enum Field {
@@ -69,7 +72,7 @@ impl<'a> ErrorHeaders<'a> {
     /// Each failure appends its headers, so the last one of each name wins, and the framework that
     /// named a topic last. Only Quarkus puts its headers in front of the earlier ones.
     pub fn parse(headers: impl Iterator<Item = Header<'a>>) -> ErrorHeaders<'a> {
-        let mut all = [ErrorHeaders::default(); 7];
+        let mut all = [ErrorHeaders::default(); 8];
         let mut last = None;
         for header in headers {
             let Some((framework, field)) = field_of(header.key) else { continue };
@@ -94,8 +97,7 @@ impl<'a> ErrorHeaders<'a> {
         })
     }
 
-    /// Returns the exception class, or a share group's reason. It is empty if the headers have
-    /// neither.
+    /// Returns the exception class, or else the reason. It is empty if the headers have neither.
     pub fn error(&self) -> &'a [u8] {
         self.cause.or(self.error).unwrap_or_default()
     }
@@ -103,7 +105,7 @@ impl<'a> ErrorHeaders<'a> {
 
 fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
     use Framework::{
-        Connect, Quarkus, ShareGroup, Spring, SpringCloudStream, SpringRetry, Streams,
+        Connect, Klog, Quarkus, ShareGroup, Spring, SpringCloudStream, SpringRetry, Streams,
     };
     Some(match name {
         b"kafka_dlt-original-topic" => (Spring, Field::Topic),
@@ -137,6 +139,10 @@ fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
         b"__dlq.errors.partition" => (ShareGroup, Field::Partition),
         b"__dlq.errors.offset" => (ShareGroup, Field::Offset),
         b"__dlq.errors.message" => (ShareGroup, Field::Error),
+        b"__klog.errors.topic" => (Klog, Field::Topic),
+        b"__klog.errors.partition" => (Klog, Field::Partition),
+        b"__klog.errors.offset" => (Klog, Field::Offset),
+        b"__klog.errors.message" => (Klog, Field::Error),
         _ => return None,
     })
 }

@@ -128,8 +128,10 @@ impl<'a> Originals<'a> {
         letter: &ConsumerRecord<'_>,
         errors: &ErrorHeaders<'_>,
     ) -> Result<Contents<'_>, ToolError> {
-        let has_only_headers =
-            letter.key.is_none() && letter.value.is_none() && errors.framework.is_some();
+        // klog always copies the record, so its key and value were null too.
+        let may_omit_record =
+            errors.framework.is_some_and(|framework| framework != Framework::Klog);
+        let has_only_headers = letter.key.is_none() && letter.value.is_none() && may_omit_record;
         if !has_only_headers && errors.framework != Some(Framework::ShareGroup) {
             return Ok(Contents::Own);
         }

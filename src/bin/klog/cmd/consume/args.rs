@@ -1,9 +1,11 @@
 //! The arguments of `klog consume`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use klog::toolkit::format::escape::unescape;
 
+use super::bad_records::OnError;
 use crate::args::{self, Partitions};
 
 #[derive(clap::Args)]
@@ -41,9 +43,9 @@ pub struct ConsumeArgs {
     /// See Share groups below.
     #[arg(long, value_name = "GROUP")]
     pub share: Option<String>,
-    /// With --share, run COMMAND for each record
+    /// With -g or --share, run COMMAND for each record
     ///
-    /// Exit status 0 accepts the record; any other releases it.
+    /// A record is committed or accepted only after exit status 0. See Commands below.
     #[arg(long, value_name = "COMMAND")]
     pub exec: Option<String>,
     /// Run up to N commands at a time [default: 1]
@@ -54,6 +56,27 @@ pub struct ConsumeArgs {
     /// The delay doubles with each further failure, up to 30s.
     #[arg(long, value_name = "DURATION", hide_short_help = true, value_parser = args::duration)]
     pub retry_delay: Option<Duration>,
+    /// With -g, retry a command N times [default: 3]
+    #[arg(long, value_name = "N", hide_short_help = true)]
+    pub retries: Option<u32>,
+    /// With -g, move records that keep failing to TOPIC
+    ///
+    /// The topic must exist. 'klog topic redrive TOPIC' sends the records back.
+    #[arg(long, value_name = "TOPIC", hide_short_help = true)]
+    pub dead_letter: Option<String>,
+    /// Exit after N dead letters in a row [default: 10]
+    ///
+    /// The limit keeps an outage from draining the topic. 0 means no limit.
+    #[arg(long, value_name = "N", hide_short_help = true)]
+    pub max_dead_letters: Option<u64>,
+    /// With -g, give each command up to N records
+    ///
+    /// They are from one partition, and each ends with the delimiter. A batch also ends near 16 MiB.
+    #[arg(long, value_name = "N", hide_short_help = true)]
+    pub batch: Option<usize>,
+    /// Wait for a batch to fill [default: 200ms]
+    #[arg(long, value_name = "DURATION", hide_short_help = true, value_parser = args::duration)]
+    pub batch_wait: Option<Duration>,
     /// Start offset, @TIME or range [default: start]
     ///
     /// With -g, the start applies only to partitions without a committed offset. See Positions
@@ -95,10 +118,19 @@ pub struct ConsumeArgs {
     /// Decode records: auto, avro, int64, FILE, …
     ///
     /// Write key=TYPE or value=TYPE to decode only that part (repeatable). Filters and formats see
-    /// the decoded record. A record that cannot be decoded stops the command, and its offset is not
-    /// committed. See Deserializers below.
+    /// the decoded record. See Deserializers below.
     #[arg(short = 's', long, value_name = "TYPE")]
     pub deserializer: Vec<String>,
+    /// On a bad record: fail (default), skip or raw
+    ///
+    /// 'fail' stops at a record that -s cannot decode or on which --jq fails, and does not commit
+    /// it. 'skip' leaves it out: -g commits it, and --share rejects it. 'raw' uses the stored bytes
+    /// of what cannot be decoded. Both count such records. An unreachable registry always fails.
+    #[arg(long, value_name = "ACTION", default_value = "fail", hide_default_value = true)]
+    pub on_error: OnError,
+    /// Look for .proto imports in DIR (repeatable)
+    #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
+    pub proto_path: Vec<PathBuf>,
     /// Schema registry
     ///
     /// Defaults to the first of: schema.registry.url in -X or the -F file,
@@ -122,7 +154,7 @@ pub struct ConsumeArgs {
     ///
     /// Its input is the object that '-J --value json' prints: .key, .value, .headers, .topic,
     /// .partition, .offset and .timestamp. Each result is one line; strings are quoted only with
-    /// -J. An error in the expression stops the command.
+    /// -J. An error in the expression stops the command, unless --on-error is skip.
     #[arg(long, value_name = "EXPR")]
     pub jq: Option<String>,
     /// With -J, print values as text (default) or json

@@ -17,7 +17,9 @@ pub fn command() -> Subcommand {
              int64        a big-endian number; also int16, int32, float, double\n\
              uuid         a UUID, as text or 16 bytes\n\
              PACK         a kcat pack string such as '>q', of < > b B h H i I q Q c s $\n\
-             raw          no decoding\n\n-s header:NAME=TYPE decodes a header as a number, a UUID \
+             raw          no decoding\n\nauto, avro and an Avro FILE also read a value that is a \
+             whole Avro container. \
+             -s header:NAME=TYPE decodes a header as a number, a UUID \
              or with a pack string. -s headers=auto prints the binary partitions, offsets and \
              timestamps in Spring Kafka's headers in decimal.\n\n\
              Positions (-o):\nstart    the log start offset\n\
@@ -42,11 +44,20 @@ pub fn command() -> Subcommand {
              Later records go in batches sized to the reading program's speed. Data that this \
              program has buffered counts as read.\n\n\
              Share groups (--share):\nA record is accepted after it has been read from stdout. -o \
-             sets where a new group starts, and -e exits when the group has no records left. \
-             --exec runs COMMAND with /bin/sh and writes the record to its stdin, by default the \
-             value without a newline. The variables KLOG_RECORD_TOPIC, _PARTITION, _OFFSET, \
-             _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold the metadata. A released \
-             record is retried until it reaches the group's delivery limit (5 by default).\n\n\
+             sets where a new group starts, and -e exits when the group has no records left.\n\n\
+             Commands (--exec):\nCOMMAND runs with /bin/sh and gets the record on its stdin, by \
+             default the value without a newline. The variables KLOG_RECORD_TOPIC, _PARTITION, \
+             _OFFSET, _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold the metadata. \
+             With --batch, they are KLOG_RECORD_TOPIC, _PARTITION, _FIRST_OFFSET, _LAST_OFFSET, \
+             _COUNT and _DELIVERY_COUNT. Exit status 126 or 127 ends the run.\n\n\
+             With -g, each record is processed at least once, and each partition in order; -j \
+             runs partitions side by side. After the last retry, klog exits with 1 and leaves the \
+             record uncommitted, or writes it to the --dead-letter topic. A batch that keeps \
+             failing is tried record by record. A rebalance or a signal waits for running \
+             commands, within max.poll.interval.ms. A command that outlives its partition is \
+             killed.\n\n\
+             With --share, records have no order. A failed record is retried until it reaches the \
+             group's delivery limit (5 by default).\n\n\
              Output format (-f), as in kcat:\n\
              %t      topic\n%p      partition\n\
              %o      offset\n%k      key\n%v, %s  value\n\
@@ -91,6 +102,10 @@ pub fn command() -> Subcommand {
             (
                 "klog consume orders -g billing -c 100",
                 "Consume the next 100 records as group 'billing'",
+            ),
+            (
+                "klog consume orders -g billing --exec ./bill.sh --dead-letter orders-dlt",
+                "Process each order at least once, and set aside those that keep failing",
             ),
             (
                 "klog consume jobs --share workers --exec ./resize.sh -j 4",

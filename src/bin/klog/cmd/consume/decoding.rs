@@ -1,21 +1,34 @@
 //! `consume -s`: decodes keys, values and headers before they are filtered and printed.
 
 use std::io::IsTerminal;
+use std::path::PathBuf;
 
 use klog::registry::RegistryClient;
 use klog::registry::serdes::{Decoding, Deserializer, FileSelector, RecordPart, SerdeError};
+use klog::schema::{AnomalyKind, SchemaType};
 use klog::toolkit::format::jsonl::Embed;
 use klog::toolkit::format::record::{HeaderView, RecordView};
 use klog::toolkit::redrive::binary_number;
 
 use super::args::{ConsumeArgs, OutputType, ValueType};
+use super::bad_records::{OnError, Problem, ProblemKind};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::session::registry;
 
 /// The value of `-s` that decodes the binary numbers in well-known headers.
 const KNOWN_HEADERS: &str = "headers=auto";
+
+/// The flags that `consume`, `topic copy` and `topic redrive` have in common.
+#[derive(Clone, Copy)]
+pub struct DecodingFlags<'a> {
+    /// The values of `-s`.
+    pub deserializers: &'a [String],
+    pub registry: Option<&'a str>,
+    pub proto_path: &'a [PathBuf],
+    pub on_error: OnError,
+}
 
 /// Which deserializers to use.
 #[derive(Debug)]
@@ -27,6 +40,9 @@ pub struct DecodingOptions {
     /// From `headers=auto`.
     decodes_known_headers: bool,
     registry: Option<RegistryClient>,
+    /// The failure for a record with a schema id, if `-s avro` has no registry.
+    no_registry: Option<Failure>,
+    on_error: OnError,
     /// Decoding was not requested, so a failure is only a warning.
     is_implicit: bool,
     /// False with `--value text`.
@@ -47,6 +63,12 @@ impl DecodingOptions {
             return Ok(None);
         }
 
+        let flags = DecodingFlags {
+            deserializers: &args.deserializer,
+            registry: url,
+            proto_path: &args.proto_path,
+            on_error: args.on_error,
+        };
         let options = if is_implicit {
             let registry = match registry::find(ctx, url) {
                 Ok(None) => return Ok(None),
@@ -57,16 +79,10 @@ impl DecodingOptions {
                 }
             };
             let key = if uses_key(args, out) { Decoding::Auto } else { Decoding::Raw };
-            let raw = DecodingOptions::parse(&[], url, false, is_structured(args, out), ctx)?;
+            let raw = DecodingOptions::parse(flags, false, is_structured(args, out), ctx)?;
             DecodingOptions { key, value: Decoding::Auto, registry, is_implicit, ..raw }
         } else {
-            DecodingOptions::parse(
-                &args.deserializer,
-                url,
-                uses_key(args, out),
-                is_structured(args, out),
-                ctx,
-            )?
+            DecodingOptions::parse(flags, uses_key(args, out), is_structured(args, out), ctx)?
         };
         Ok(Some(DecodingOptions { embeds_value: args.value != Some(ValueType::Text), ..options }))
     }
@@ -76,11 +92,27 @@ impl DecodingOptions {
         self.is_implicit
     }
 
+    /// Applies `--on-error` to a part of a record that cannot be decoded. Adds a problem unless
+    /// that is a failure.
+    fn handle(&self, failure: Failure, problems: &mut Vec<Problem>) -> Result<(), Failure> {
+        let kind = match self.on_error {
+            OnError::Fail => {
+                return Err(failure.hint(
+                    "--on-error skip leaves such records out, and --on-error raw uses their stored \
+                     bytes",
+                ));
+            }
+            OnError::Skip => ProblemKind::Skipped,
+            OnError::Raw => ProblemKind::NotDecoded,
+        };
+        problems.push(Problem { kind, message: failure.message });
+        Ok(())
+    }
+
     /// Parses the values of `-s`. Keys are decoded only if something reads them. `is_structured` is
     /// set if records become JSON or CSV.
     pub fn parse(
-        arguments: &[String],
-        url: Option<&str>,
+        flags: DecodingFlags<'_>,
         reads_keys: bool,
         is_structured: bool,
         ctx: &Context,
@@ -89,15 +121,29 @@ impl DecodingOptions {
             ["header:", "header=", "headers="].iter().any(|prefix| argument.starts_with(prefix))
         };
         let (for_headers, others): (Vec<&String>, Vec<&String>) =
-            arguments.iter().partition(is_for_headers);
-        let (key, value) = parse_all(&others)?;
+            flags.deserializers.iter().partition(is_for_headers);
+        let (key, value) = parse_all(&others, flags.proto_path)?;
         let key = if reads_keys { key } else { Decoding::Raw };
         let named = for_headers.iter().filter(|argument| argument.as_str() != KNOWN_HEADERS);
         let headers = named.map(|argument| parse_header(argument)).collect::<Result<_, _>>()?;
         let needs_registry = [&key, &value]
             .iter()
             .any(|decoding| matches!(decoding, Decoding::Auto | Decoding::Registered(_)));
-        let registry = if needs_registry { Some(registry::require(ctx, url)?) } else { None };
+        // Avro containers bring their own schema.
+        let may_be_containers = [&key, &value]
+            .iter()
+            .any(|decoding| matches!(decoding, Decoding::Registered(SchemaType::Avro)));
+        let mut registry = None;
+        let mut no_registry = None;
+        if needs_registry {
+            match registry::require(ctx, flags.registry).map_err(|error| error::classify(&error)) {
+                Ok(client) => registry = Some(client),
+                Err(failure) if may_be_containers && failure.code == "no_registry" => {
+                    no_registry = Some(failure);
+                }
+                Err(failure) => return Err(failure.into()),
+            }
+        }
         Ok(DecodingOptions {
             key,
             value,
@@ -106,6 +152,8 @@ impl DecodingOptions {
                 .iter()
                 .any(|argument| argument.as_str() == KNOWN_HEADERS),
             registry,
+            no_registry,
+            on_error: flags.on_error,
             is_implicit: false,
             embeds_value: true,
             is_structured,
@@ -130,7 +178,10 @@ fn parse_header(argument: &str) -> Result<(String, Decoding), Failure> {
 
 /// Returns the decodings of keys and values. `key=` and `value=` override an argument without a
 /// prefix.
-fn parse_all(arguments: &[&String]) -> Result<(Decoding, Decoding), Failure> {
+fn parse_all(
+    arguments: &[&String],
+    proto_path: &[PathBuf],
+) -> Result<(Decoding, Decoding), Failure> {
     let mut key = None;
     let mut value = None;
     let mut both = None;
@@ -140,7 +191,7 @@ fn parse_all(arguments: &[&String]) -> Result<(Decoding, Decoding), Failure> {
             Some(("value", name)) => (&mut value, name),
             _ => (&mut both, argument.as_str()),
         };
-        let decoding = match FileSelector::parse(name) {
+        let decoding = match FileSelector::parse(name, proto_path) {
             Some(file) => Decoding::Local(file.load()?),
             None => Decoding::parse(name).map_err(|error| {
                 Failure::usage(error.to_string())
@@ -191,6 +242,8 @@ pub struct RecordDecoder<'a> {
     key: PartDecoder<'a>,
     value: PartDecoder<'a>,
     headers: Vec<(&'a str, Deserializer)>,
+    /// The problems of the last record, for the caller to count.
+    pub problems: Vec<Problem>,
 }
 
 struct PartDecoder<'a> {
@@ -225,17 +278,18 @@ impl<'a> RecordDecoder<'a> {
         let headers = headers.map(|(name, decoding)| {
             (name.as_str(), Deserializer::new(RecordPart::Value, decoding.clone(), None))
         });
-        RecordDecoder { key, value, headers: headers.collect() }
+        RecordDecoder { key, value, headers: headers.collect(), problems: Vec::new() }
     }
 
     /// Calls `f` with the decoded record, and which of its parts `-J` nests. `embed` applies to a
-    /// value that was not decoded.
+    /// value that was not decoded. Returns `None` if `--on-error` skips the record.
     pub fn decode<T>(
         &mut self,
         record: &RecordView<'_>,
         embed: Embed,
         f: impl FnOnce(&RecordView<'_>, Embed) -> T,
-    ) -> Result<T, Failure> {
+    ) -> Result<Option<T>, Failure> {
+        self.problems.clear();
         let texts = self.decode_headers(record)?;
         let decoded = record.headers.iter().zip(&texts);
         let decoded: Vec<_> = decoded
@@ -246,8 +300,12 @@ impl<'a> RecordDecoder<'a> {
             .collect();
         let headers = if decoded.is_empty() { record.headers } else { &decoded[..] };
         let embeds_value = self.value.options.embeds_value;
-        let key = self.key.decode(record, record.key)?;
-        let value = self.value.decode(record, record.value)?;
+        let key = self.key.decode(record, record.key, &mut self.problems)?;
+        let value = self.value.decode(record, record.value, &mut self.problems)?;
+        if self.problems.iter().any(|problem| problem.kind == ProblemKind::Skipped) {
+            return Ok(None);
+        }
+
         let nests_key = key.is_some_and(|(_, is_json)| is_json);
         let nests_value =
             value.map_or(embed == Embed::Value, |(_, is_json)| is_json && embeds_value);
@@ -259,7 +317,7 @@ impl<'a> RecordDecoder<'a> {
         };
         let key = key.map(|(text, _)| text).or(record.key);
         let value = value.map(|(text, _)| text).or(record.value);
-        Ok(f(&RecordView { key, value, headers, ..*record }, embed))
+        Ok(Some(f(&RecordView { key, value, headers, ..*record }, embed)))
     }
 
     /// Returns the decoded text of each header, or `None` to keep its bytes. The result is empty if
@@ -279,15 +337,16 @@ impl<'a> RecordDecoder<'a> {
                 continue;
             };
             let mut text = Vec::new();
-            let decoded =
-                deserializer.decode(record.topic, bytes, None, &mut text).map_err(|error| {
-                    let message = format!(
-                        "cannot decode header '{name}' at {}-{}, offset {}: {error}",
-                        record.topic, record.partition, record.offset
-                    );
-                    Failure { message, ..error.into() }
-                })?;
-            texts.push(decoded.map(|_| text));
+            match deserializer.decode(record.topic, bytes, None, &mut text) {
+                Ok(decoded) => texts.push(decoded.map(|_| text)),
+                Err(error) => {
+                    let message =
+                        format!("cannot decode header '{name}' at {}: {error}", position(record));
+                    let failure = Failure { message, ..error.into() };
+                    self.value.options.handle(failure, &mut self.problems)?;
+                    texts.push(None);
+                }
+            }
         }
         Ok(texts)
     }
@@ -299,6 +358,7 @@ impl PartDecoder<'_> {
         &mut self,
         record: &RecordView<'_>,
         bytes: Option<&[u8]>,
+        problems: &mut Vec<Problem>,
     ) -> Result<Option<(&[u8], bool)>, Failure> {
         let Some(bytes) = bytes else { return Ok(None) };
         let part = self.part;
@@ -308,33 +368,54 @@ impl PartDecoder<'_> {
             .rfind(|header| header.name == part.header().as_bytes())
             .and_then(|header| header.value);
         self.buffer.clear();
-        let error = match self.deserializer.decode(record.topic, bytes, header, &mut self.buffer) {
-            Ok(Some(decoded))
-                if !decoded.is_json
-                    && self.quotes_line_breaks
-                    && memchr::memchr2(b'\n', b'\r', &self.buffer).is_some() =>
-            {
-                self.buffer = serde_json::Value::from(String::from_utf8_lossy(&self.buffer))
-                    .to_string()
-                    .into_bytes();
-                return Ok(Some((&self.buffer, true)));
+        let result =
+            self.deserializer.decode_lenient(record.topic, bytes, header, &mut self.buffer);
+        let (decoded, anomaly) = match result {
+            Ok(Some(decoded)) => decoded,
+            Ok(None) => return Ok(None),
+            Err(error) => {
+                self.on_error(record, error, problems)?;
+                return Ok(None);
             }
-            Ok(decoded) => return Ok(decoded.map(|decoded| (&self.buffer[..], decoded.is_json))),
-            Err(error) => error,
         };
+        if let Some(anomaly) = anomaly {
+            let kind = match anomaly.kind {
+                AnomalyKind::WireType => ProblemKind::WireType,
+                AnomalyKind::TrailingBytes => ProblemKind::TrailingBytes,
+            };
+            let message =
+                format!("the {part} at {}: {}", position(record), decoded.describe(&anomaly));
+            problems.push(Problem { kind, message });
+        }
 
-        let message = format!(
-            "cannot decode the {part} at {}-{}, offset {}: {error}",
-            record.topic, record.partition, record.offset
-        );
+        let needs_quotes = !decoded.is_json
+            && self.quotes_line_breaks
+            && memchr::memchr2(b'\n', b'\r', &self.buffer).is_some();
+        if needs_quotes {
+            self.buffer = serde_json::Value::from(String::from_utf8_lossy(&self.buffer))
+                .to_string()
+                .into_bytes();
+        }
+        Ok(Some((&self.buffer, decoded.is_json || needs_quotes)))
+    }
+
+    /// Returns the failure if the error ends the run.
+    fn on_error(
+        &mut self,
+        record: &RecordView<'_>,
+        error: SerdeError,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), Failure> {
+        let part = self.part;
+        let message = format!("cannot decode the {part} at {}: {error}", position(record));
         let is_registry_failure = matches!(error, SerdeError::Registry(_));
         if !self.options.is_implicit {
-            let failure = Failure { message, ..error.into() };
-            return Err(if is_registry_failure {
-                failure
-            } else {
-                failure.hint(format!("-s {part}=raw prints {part}s as they are stored"))
-            });
+            // Without a working registry, `--on-error` would apply to every record.
+            return match (error, &self.options.no_registry) {
+                (SerdeError::Schema(_), Some(no_registry)) => Err(no_registry.clone()),
+                (error, _) if is_registry_failure => Err(Failure { message, ..error.into() }),
+                (error, _) => self.options.handle(Failure { message, ..error.into() }, problems),
+            };
         }
 
         if !self.has_warned || is_registry_failure {
@@ -347,6 +428,10 @@ impl PartDecoder<'_> {
             // Otherwise every record would wait for the registry.
             self.deserializer = Deserializer::new(part, Decoding::Raw, None);
         }
-        Ok(None)
+        Ok(())
     }
+}
+
+fn position(record: &RecordView<'_>) -> String {
+    format!("{}-{}, offset {}", record.topic, record.partition, record.offset)
 }

@@ -5,14 +5,14 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use klog::client::Fetched;
-use klog::types::Offset;
+use klog::toolkit::offsets;
+use klog::types::TopicPartition;
 
 use super::merge::{Item, Merge, WaitPolicy};
 use super::owned_record::OwnedRecord;
 use super::parallel::Printing;
-use super::plan::Plan;
+use super::plan::{Plan, read_up_to};
 use super::reader::{Reader, StopReason};
-use super::stdout::FlushUntil;
 use super::timeouts::POLL_TIMEOUT;
 
 impl Reader<'_> {
@@ -146,49 +146,38 @@ impl Reader<'_> {
         Ok(false)
     }
 
-    /// Handles an empty poll by printing and flushing what is ready. `has_waited` is false for a
-    /// poll with a zero timeout.
-    pub(super) fn on_idle(
+    /// Finds the partitions that have reached their end without a record. Call it after a poll has
+    /// timed out. `unfinished` have fetched records that `--exec` has yet to process.
+    pub(super) async fn check_ends(
         &mut self,
-        count: Option<u64>,
         plan: &mut Plan,
-        has_waited: bool,
-    ) -> anyhow::Result<bool> {
-        if has_waited {
-            // Records before the end offset may have been deleted since it was resolved. Only the
-            // position then shows that the end is reached.
-            let positions: Vec<_> = plan
-                .open()
-                .iter()
-                .filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?)))
-                .collect();
-            let committable = if self.in_group && self.merge.is_none() {
-                self.stdout.positions()
-            } else {
-                BTreeMap::new()
-            };
-            for (tp, next) in positions {
-                // The position can advance without a record. Commit it, or the next member would
-                // reset to a different offset.
-                if committable.get(&tp).is_some_and(|committable| *committable < next) {
-                    let index = self.stdout.index(&tp);
-                    self.stdout.skip_to(index, next);
-                }
-                plan.observe_log_end(&tp, self.consumer.cached_end_offset(&tp));
-                plan.advance(&tp, next);
+        unfinished: &BTreeSet<TopicPartition>,
+    ) {
+        let truncated =
+            offsets::truncated_ends(&self.out, &self.consumer, plan.existing_ends()).await;
+        plan.truncate_ends(truncated);
+
+        // Records before the end offset may have been deleted since it was resolved. Only the
+        // position then shows that the end is reached.
+        let positions: Vec<_> = plan
+            .open()
+            .difference(unfinished)
+            .filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?)))
+            .collect();
+        let committable = if self.in_group && self.merge.is_none() {
+            self.stdout.positions()
+        } else {
+            BTreeMap::new()
+        };
+        for (tp, next) in positions {
+            // The position can advance without a record. Commit it, or the next member would reset
+            // to a different offset.
+            if committable.get(&tp).is_some_and(|committable| *committable < next) {
+                let index = self.stdout.index(&tp);
+                self.stdout.skip_to(index, next);
             }
+            plan.observe_log_end(&tp, self.consumer.cached_end_offset(&tp));
+            plan.advance(&tp, next);
         }
-
-        let count_reached = self.emit_merged(count, plan, false)?;
-        self.flush_stdout(FlushUntil::Written)?;
-        Ok(count_reached)
     }
-}
-
-/// Returns the offset up to which a fetch counts as consumed. It stops at `end`, but an `end`
-/// before the fetch does not move it back.
-fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
-    let next = fetched.next_offset();
-    // After a truncation, `next` precedes the fetch offset.
-    end.map_or(next, |end| end.max(fetched.from_offset()).min(next))
 }

@@ -254,7 +254,7 @@ impl Reader<'_> {
             tokio::time::sleep(POLL_TIMEOUT).await;
         }
 
-        if self.printer.printed > 0 && self.committer.has_uncommitted(&positions) {
+        if self.records_count() > 0 && self.committer.has_uncommitted(&positions) {
             self.out.warn(
                 "the final offset commit was rejected (no longer a group member, or the topic was \
                  deleted); records may be redelivered",
@@ -267,10 +267,14 @@ impl Reader<'_> {
 
     pub(super) fn warn_evicted(&mut self) {
         self.committer.take_evicted();
-        let reason = "removed from the group (no heartbeat for session.timeout.ms, or stdout \
-             blocked for max.poll.interval.ms)";
-        self.out
-            .warn(format!("{reason}: records printed since the last commit may be redelivered"));
+        let message = if self.finished_count.is_some() {
+            "removed from the group (no heartbeat for session.timeout.ms): records processed since \
+             the last commit may be redelivered"
+        } else {
+            "removed from the group (no heartbeat for session.timeout.ms, or stdout blocked for \
+             max.poll.interval.ms): records printed since the last commit may be redelivered"
+        };
+        self.out.warn(message);
     }
 }
 

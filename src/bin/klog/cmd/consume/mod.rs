@@ -3,15 +3,17 @@
 //! `Consumer (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) →
 //! Committer (in a group)`
 //!
-//! `reader.rs` has the state of a run without `--share`. `poll.rs`, `tail.rs` and `last_per_key.rs`
-//! are the three loops that drive it, and `run.rs` chooses among them.
+//! `reader.rs` has the state of a run without `--share`. `poll.rs`, `tail.rs`, `last_per_key.rs`
+//! and `exec/member.rs` are the four loops that drive it, and `run.rs` chooses among them.
 
 mod args;
 mod backlog;
+pub mod bad_records;
 mod command;
 mod committer;
 pub mod decoding;
 mod emit;
+mod exec;
 mod follow;
 mod group;
 mod key_offsets;
@@ -27,6 +29,7 @@ mod reader;
 mod run;
 #[cfg(test)]
 mod sample;
+mod search_progress;
 mod selection;
 mod share;
 mod stdout;

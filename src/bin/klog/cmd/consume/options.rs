@@ -16,6 +16,7 @@ use klog::toolkit::time_range::TimeFilter;
 use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};
+use super::bad_records::{OnError, ProblemCounts};
 use super::decoding::DecodingOptions;
 use super::subscription::Subscription;
 use crate::args::{patterns, unique};
@@ -58,6 +59,8 @@ pub struct Options {
     /// Whether to print internal records without decoding them.
     pub raw: bool,
     pub decoding: Option<DecodingOptions>,
+    pub on_error: OnError,
+    pub problem_counts: ProblemCounts,
     /// The client properties that flags set.
     pub properties: Vec<(&'static str, String)>,
 }
@@ -132,7 +135,14 @@ impl Options {
             control: args.control,
             raw: args.raw,
             decoding: DecodingOptions::new(args, ctx)?,
+            on_error: args.on_error,
+            problem_counts: ProblemCounts::new(ctx.out),
         })
+    }
+
+    /// Returns whether `--grep` or `--jq` selects the records.
+    pub fn is_search(&self) -> bool {
+        !self.grep.is_empty() || self.jq.is_some()
     }
 }
 
@@ -289,6 +299,6 @@ fn properties(args: &ConsumeArgs) -> Vec<(&'static str, String)> {
     properties.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
 }
 
-fn first_given(flags: &[(&'static str, bool)]) -> Option<&'static str> {
+pub fn first_given(flags: &[(&'static str, bool)]) -> Option<&'static str> {
     flags.iter().find(|(_, is_given)| *is_given).map(|(flag, _)| *flag)
 }

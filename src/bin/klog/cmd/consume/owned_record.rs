@@ -1,5 +1,5 @@
-//! The records that `--order time` and `--tail` buffer. There can be millions, so each takes one
-//! allocation and few bytes of its own.
+//! The records that `--order time`, `--tail` and `--exec` buffer. There can be millions, so each
+//! takes one allocation and few bytes of its own.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use klog::types::{Offset, TopicPartition};
 const NULL_LEN: u32 = u32::MAX;
 
 /// A record that owns its bytes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct OwnedRecord {
     pub offset: Offset,
     pub timestamp: i64,
@@ -77,14 +77,22 @@ impl OwnedRecord {
 
     /// Calls `f` with a borrowed view of the record.
     pub fn with_view<T>(&self, tp: &TopicPartition, f: impl FnOnce(&RecordView<'_>) -> T) -> T {
+        f(&self.view(tp, &mut Vec::new()))
+    }
+
+    /// Returns a borrowed view of the record. `headers` must be empty, and receives its headers.
+    pub fn view<'v, 'r: 'v>(
+        &'r self,
+        tp: &'r TopicPartition,
+        headers: &'v mut Vec<HeaderView<'r>>,
+    ) -> RecordView<'v> {
         let mut rest = &self.fields[..];
         let key = take_field(&mut rest);
         let value = take_field(&mut rest);
-        let mut headers = Vec::new();
         while let Some(name) = take_field(&mut rest) {
             headers.push(HeaderView { name, value: take_field(&mut rest) });
         }
-        f(&RecordView {
+        RecordView {
             topic: tp.topic.as_str(),
             partition: tp.partition.get(),
             offset: self.offset.get(),
@@ -92,10 +100,10 @@ impl OwnedRecord {
             batch: self.origin.batch,
             key,
             value,
-            headers: &headers,
+            headers,
             marks: self.origin.log_offsets,
             index: 0,
-        })
+        }
     }
 
     /// Returns the memory that the record takes if it shares nothing.

@@ -209,8 +209,15 @@ impl<'p, 'r> Formatted<'p, 'r> {
         let mut text = Vec::new();
         let mut ends = Vec::with_capacity(records.len());
         for record in records {
-            let is_printed = printer
-                .print_view(&mut text, &RecordView::of(fetched, record, &HeaderView::all(record)));
+            let is_printed = printer.print_uncounted(
+                &mut text,
+                &RecordView::of(fetched, record, &HeaderView::all(record)),
+            );
+            // The main printer takes over here, so that it counts only records that the run reaches.
+            if printer.has_problems() {
+                printer.error = None;
+                break;
+            }
             if printer.error.is_some() {
                 break;
             }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use klog::client::{ClientError, Cluster, Isolation, Position};
+use klog::client::{ClientError, Cluster, Fetched, Isolation, Position};
 use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::toolkit::time_range;
@@ -437,6 +437,14 @@ impl Plan {
     pub fn is_done(&self) -> bool {
         self.has_assignment && self.open.is_empty() && (self.to.is_some() || !self.in_group)
     }
+}
+
+/// Returns the offset up to which a fetch counts as consumed. It stops at `end`, but an `end`
+/// before the fetch does not move it back.
+pub fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
+    let next = fetched.next_offset();
+    // After a truncation, `next` precedes the fetch offset.
+    end.map_or(next, |end| end.max(fetched.from_offset()).min(next))
 }
 
 /// Returns whether `expr` is independent of the end that the consumer sees. Such an offset may lie

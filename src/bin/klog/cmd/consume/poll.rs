@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use klog::client::{ClientError, Event, GroupProtocol};
+use klog::client::{ClientError, Event, Fetched, GroupProtocol};
 use klog::toolkit::offsets::{self, NO_LEADER_TIMEOUT};
 use klog::types::{TopicName, TopicPartition};
 
@@ -24,9 +24,9 @@ const SLOW_REBALANCE_HINT: &str =
     "the rebalance may be waiting for a dead member (see 'klog group describe')";
 
 /// The timers and notices of the poll loop.
-struct WaitState {
+pub(super) struct WaitState {
     /// The start of the idle time that `--timeout` limits.
-    last_record: Instant,
+    pub last_record: Instant,
     last_fetch: Instant,
     unassigned_since: Instant,
     has_reported_rebalance: bool,
@@ -34,6 +34,24 @@ struct WaitState {
     is_disconnected: bool,
     /// The connection errors of the current outage that already had a warning.
     reported_errors: BTreeSet<String>,
+}
+
+impl WaitState {
+    pub fn new() -> WaitState {
+        let now = Instant::now();
+        WaitState {
+            last_record: now,
+            last_fetch: now,
+            unassigned_since: now,
+            has_reported_rebalance: false,
+            is_disconnected: false,
+            reported_errors: BTreeSet::new(),
+        }
+    }
+
+    pub fn has_timed_out(&self, options: &Options) -> bool {
+        options.timeout.is_some_and(|timeout| self.last_record.elapsed() >= timeout)
+    }
 }
 
 impl Reader<'_> {
@@ -56,19 +74,11 @@ impl Reader<'_> {
         // Follow mode waits for leaders indefinitely.
         self.consumer.set_retry_timeout(plan.has_end().then_some(NO_LEADER_TIMEOUT));
         let mut progress = self.out.progress("consumed", plan.total(), Unit::Records);
-        if !plan.has_end() || !output::is_stdout_redirected() {
+        if !plan.has_end() || !output::is_stdout_redirected() || options.is_search() {
             progress.clear();
         }
 
-        let now = Instant::now();
-        let mut waits = WaitState {
-            last_record: now,
-            last_fetch: now,
-            unassigned_since: now,
-            has_reported_rebalance: false,
-            is_disconnected: false,
-            reported_errors: BTreeSet::new(),
-        };
+        let mut waits = WaitState::new();
 
         // Output is flushed when no more records are ready. That adds no delay, and a busy topic
         // still gets large writes.
@@ -111,14 +121,13 @@ impl Reader<'_> {
             // result.
             let has_buffered =
                 || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::has_records);
-            let has_timed_out =
-                options.timeout.is_some_and(|timeout| waits.last_record.elapsed() >= timeout);
+            let has_timed_out = waits.has_timed_out(options);
             if has_timed_out && !count_reached && !plan.is_done() && !has_buffered() {
                 count_reached = self.emit_merged(options.count, plan, true)?;
                 return if count_reached {
                     Ok(self.outcome())
                 } else {
-                    self.timed_out(options, plan, waits.last_fetch)
+                    self.timed_out(options, plan, &waits)
                 };
             }
             self.commit_if_due()?;
@@ -127,17 +136,21 @@ impl Reader<'_> {
 
         if !count_reached && plan.is_done() {
             self.emit_merged(options.count, plan, true)?;
-            let checked =
-                self.shutdown.clone().run_until_requested(self.check_unfinished(plan)).await;
-            checked.ok_or(Interrupted)??;
+            self.finish_plan(plan).await?;
         }
         progress.clear();
         if count_reached || plan.is_done() { Ok(self.outcome()) } else { Err(Interrupted.into()) }
     }
 
+    /// Reports the partitions that a completed plan has left unread.
+    pub(super) async fn finish_plan(&mut self, plan: &mut Plan) -> anyhow::Result<()> {
+        let checked = self.shutdown.clone().run_until_requested(self.check_unfinished(plan)).await;
+        Ok(checked.ok_or(Interrupted)??)
+    }
+
     /// Notes the time of a fetch and the first end offset of its partition. Returns whether the
     /// event restarts `--timeout`.
-    fn observe(&mut self, event: &Event, waits: &mut WaitState) -> bool {
+    pub(super) fn observe(&mut self, event: &Event, waits: &mut WaitState) -> bool {
         match event {
             Event::Records(fetched) => {
                 waits.last_fetch = Instant::now();
@@ -162,13 +175,17 @@ impl Reader<'_> {
     ) -> anyhow::Result<bool> {
         let started = Instant::now();
         if has_waited {
-            let truncated =
-                offsets::truncated_ends(&self.out, &self.consumer, plan.existing_ends()).await;
-            plan.truncate_ends(truncated);
+            self.check_ends(plan, &BTreeSet::new()).await;
         }
-        let count_reached = self.on_idle(options.count, plan, has_waited)?;
+        let count_reached = self.emit_merged(options.count, plan, false)?;
+        self.flush_stdout(FlushUntil::Written)?;
         // Time spent on a slow reader does not count towards `--timeout`.
         waits.last_record += started.elapsed();
+        self.report_unreachable(plan, waits);
+        Ok(count_reached)
+    }
+
+    pub(super) fn report_unreachable(&self, plan: &Plan, waits: &mut WaitState) {
         let unreachable = self.consumer.unreachable();
         waits.is_disconnected = unreachable.is_some();
         // A broker that comes back can fail for a new reason, such as its certificate, so report
@@ -183,12 +200,15 @@ impl Reader<'_> {
         } else {
             waits.reported_errors.clear();
         }
-        Ok(count_reached)
     }
 
     /// Holds back `--timeout` while the member waits for an assignment, and explains a long wait.
     /// Fails if the group cannot be joined.
-    fn check_assignment_wait(&self, plan: &Plan, waits: &mut WaitState) -> anyhow::Result<()> {
+    pub(super) fn check_assignment_wait(
+        &self,
+        plan: &Plan,
+        waits: &mut WaitState,
+    ) -> anyhow::Result<()> {
         if !self.is_awaiting_assignment(plan) {
             waits.unassigned_since = Instant::now();
         } else if let Some(error) = self.join_error(plan) {
@@ -218,51 +238,93 @@ impl Reader<'_> {
         options: &Options,
         plan: &mut Plan,
     ) -> anyhow::Result<bool> {
-        if let Event::Records(fetched) = &event {
-            if self.owned.contains(fetched.tp()) {
-                self.stdout.set_start(fetched.tp(), fetched.from_offset());
-            }
-            // Prefetched records still arrive after a partition is finished. They are not printed,
-            // so they must not advance its position.
-            if plan.has_end() && !plan.open().contains(fetched.tp()) {
-                self.consumer.pause(fetched.tp());
-                return Ok(false);
-            }
-            offsets::warn_discontinuity(&self.out, fetched, plan.end(fetched.tp()));
-            if let Some(rewound) = fetched.rewound() {
-                self.stdout.rewind(fetched.tp(), rewound.start);
-                // The committed offset may be reached again with another leader epoch, and must
-                // then be committed again.
-                self.committer.forget(fetched.tp());
-            }
-        }
-
         match event {
-            Event::Records(fetched) if self.merge.is_some() => {
-                return self.buffer_for_merge(&fetched, options.count, plan);
-            }
-            Event::Records(fetched) => return self.print(&fetched, options.count, plan),
-            Event::Assigned(partitions) => {
-                let retry_for = if plan.has_end() {
-                    Duration::ZERO
-                } else {
-                    options.timeout.unwrap_or(Duration::MAX)
-                };
-                self.shutdown
-                    .clone()
-                    .run_until_requested(self.assigned(&partitions, plan, retry_for))
-                    .await
-                    .unwrap_or(Ok(()))?;
-            }
+            Event::Records(fetched) => return self.on_records(&fetched, options.count, plan),
+            Event::Assigned(partitions) => self.on_assigned(&partitions, options, plan).await?,
             Event::Revoked(partitions) => self.on_revoked(partitions, plan).await?,
-            Event::Lost(partitions) => {
-                self.warn_evicted();
-                self.drop_partitions(&partitions, plan, self.consumer.assignment().is_empty());
-            }
+            Event::Lost(partitions) => self.on_lost(&partitions, plan),
             Event::Remade(partitions) => self.on_recreated(&partitions, plan)?,
             Event::Failed { tp, error } => self.fail(&tp, error, plan)?,
         }
         Ok(false)
+    }
+
+    /// Returns whether `-c` is reached.
+    fn on_records(
+        &mut self,
+        fetched: &Fetched,
+        count: Option<u64>,
+        plan: &mut Plan,
+    ) -> anyhow::Result<bool> {
+        let is_wanted = self.accept_fetch(fetched, plan);
+        if !is_wanted {
+            return Ok(false);
+        }
+        let count_reached = if self.merge.is_some() {
+            self.buffer_for_merge(fetched, count, plan)?
+        } else {
+            self.print(fetched, count, plan)?
+        };
+        if self.search.is_enabled() && !count_reached {
+            self.show_search_progress(fetched, plan)?;
+        }
+        Ok(count_reached)
+    }
+
+    /// Prints the matches so far, and updates the progress bar. Follow mode has one only until it
+    /// has caught up.
+    fn show_search_progress(&mut self, fetched: &Fetched, plan: &Plan) -> anyhow::Result<()> {
+        self.flush_stdout(FlushUntil::Written)?;
+        self.search.add(fetched, plan.end(fetched.tp()));
+        let mut first_ends = self.first_ends.iter();
+        let is_behind =
+            first_ends.any(|(tp, end)| self.consumer.position(tp).is_some_and(|at| at < *end));
+        if plan.has_end() || is_behind {
+            self.search.show();
+        } else {
+            self.search.hide();
+        }
+        Ok(())
+    }
+
+    /// Handles the start of a partition and the gaps in it. Returns false if the records are past
+    /// its end.
+    pub(super) fn accept_fetch(&mut self, fetched: &Fetched, plan: &Plan) -> bool {
+        if self.owned.contains(fetched.tp()) {
+            self.stdout.set_start(fetched.tp(), fetched.from_offset());
+        }
+        // Prefetched records still arrive after a partition is finished. They are not printed, so
+        // they must not advance its position.
+        if plan.has_end() && !plan.open().contains(fetched.tp()) {
+            self.consumer.pause(fetched.tp());
+            return false;
+        }
+        offsets::warn_discontinuity(&self.out, fetched, plan.end(fetched.tp()));
+        if let Some(rewound) = fetched.rewound() {
+            self.stdout.rewind(fetched.tp(), rewound.start);
+            // The committed offset may be reached again with another leader epoch, and must then be
+            // committed again.
+            self.committer.forget(fetched.tp());
+        }
+        true
+    }
+
+    pub(super) async fn on_assigned(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        options: &Options,
+        plan: &mut Plan,
+    ) -> anyhow::Result<()> {
+        let retry_for =
+            if plan.has_end() { Duration::ZERO } else { options.timeout.unwrap_or(Duration::MAX) };
+        let shutdown = self.shutdown.clone();
+        let assigned = self.assigned(partitions, plan, retry_for);
+        shutdown.run_until_requested(assigned).await.unwrap_or(Ok(()))
+    }
+
+    pub(super) fn on_lost(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan) {
+        self.warn_evicted();
+        self.drop_partitions(partitions, plan, self.consumer.assignment().is_empty());
     }
 
     /// Commits what was read from stdout, and then gives up the partitions.
@@ -281,18 +343,31 @@ impl Reader<'_> {
         // After a signal, the final commit covers these partitions. They stay assigned,
         // because there is no further poll.
         let Some(retriable_error) = result.transpose()? else { return Ok(()) };
+        self.report_rebalance_commit(retriable_error);
+        self.complete_revocation(partitions, plan);
+        Ok(())
+    }
+
+    /// Warns if the commit before a rebalance has failed.
+    pub(super) fn report_rebalance_commit(&mut self, retriable_error: Option<ClientError>) {
         let was_evicted = self.committer.take_evicted();
         if was_evicted {
             self.warn_evicted();
         } else if let Some(error) = retriable_error
-            && self.printer.printed > 0
+            && self.records_count() > 0
         {
             self.out.warn(format!(
-                "the offset commit before a rebalance was not confirmed, so records may \
-                         be redelivered: {error}"
+                "the offset commit before a rebalance was not confirmed, so records may be \
+                 redelivered: {error}"
             ));
         }
+    }
 
+    pub(super) fn complete_revocation(
+        &mut self,
+        partitions: BTreeSet<TopicPartition>,
+        plan: &mut Plan,
+    ) {
         let is_classic =
             self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic;
         let has_lost_all = is_classic || partitions.len() == self.consumer.assignment().len();
@@ -303,12 +378,11 @@ impl Reader<'_> {
                     .boxed(),
             );
         }
-        Ok(())
     }
 
     /// Handles partitions whose topic was deleted and recreated. Follow mode consumes the new
     /// topic. A run with an end fails, because its end offsets belong to the old topic.
-    fn on_recreated(
+    pub(super) fn on_recreated(
         &mut self,
         partitions: &BTreeSet<TopicPartition>,
         plan: &mut Plan,
@@ -331,11 +405,11 @@ impl Reader<'_> {
 
     /// Returns the result after `--timeout`. Follow mode succeeds. A run with `-c` or an end fails,
     /// because its output is incomplete.
-    fn timed_out(
+    pub(super) fn timed_out(
         &self,
         options: &Options,
         plan: &Plan,
-        last_fetch: Instant,
+        waits: &WaitState,
     ) -> anyhow::Result<Outcome> {
         if self.is_awaiting_assignment(plan) {
             let failure = Failure::failed(
@@ -350,7 +424,7 @@ impl Reader<'_> {
             return Err(join_error.unwrap_or_else(|| failure.into()));
         }
 
-        let printed = self.printer.printed;
+        let printed = self.records_count();
         let message = match options.count {
             Some(count) => format!("timed out after {printed} of {count} records (--timeout)"),
             None if plan.has_end() => format!(
@@ -365,8 +439,9 @@ impl Reader<'_> {
                 };
                 // Throttling counts as a stall. Records that a filter drops do not, and more of
                 // them may be in flight right now.
-                let is_stalled =
-                    options.timeout.is_some_and(|timeout| last_fetch.elapsed() >= timeout / 2);
+                let is_stalled = options
+                    .timeout
+                    .is_some_and(|timeout| waits.last_fetch.elapsed() >= timeout / 2);
                 if let Some(tp) = self.consumer.assignment().iter().find(has_more)
                     && is_stalled
                 {
@@ -382,6 +457,7 @@ impl Reader<'_> {
 
     /// Flushes stdout, commits what was read and leaves the group, whatever the outcome.
     pub async fn close(mut self, outcome: anyhow::Result<Outcome>) -> anyhow::Result<Outcome> {
+        self.search.clear();
         let drained = match self.flush_stdout(FlushUntil::Read) {
             Err(error) if error.is::<Interrupted>() => Ok(()),
             drained => drained,
@@ -389,6 +465,7 @@ impl Reader<'_> {
         let closed = self.stdout.close().map_err(anyhow::Error::from);
         let flushed = drained.and(closed);
         let committed = self.commit_final().await;
+        self.out.debug(count_of(self.records_count(), "record"));
         let left = self.consumer.close().await;
 
         // After an earlier failure, a second message about the coordinator adds nothing.
@@ -402,7 +479,6 @@ impl Reader<'_> {
             ));
         }
 
-        self.out.debug(count_of(self.printer.printed, "record"));
         match outcome.and_then(|outcome| flushed.map(|()| outcome)) {
             // A broken pipe is not a failure, but it must not hide one.
             Err(error) if error::is_broken_pipe(&error) && self.failed => {

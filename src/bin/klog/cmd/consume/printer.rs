@@ -13,6 +13,7 @@ use klog::toolkit::format::terminal::Rendering;
 use klog::toolkit::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
+use super::bad_records::{OnError, Problem, ProblemKind, jq_failure};
 use super::decoding::{DecodingOptions, RecordDecoder};
 use super::options::{Layout, Options};
 use crate::error::Failure;
@@ -36,6 +37,8 @@ pub struct Printer<'a> {
     pub printed: u64,
     /// Why the last record could not be formatted. No record may be printed after it.
     pub error: Option<Failure>,
+    /// The problems of the last record that was decoded or filtered.
+    problems: Vec<Problem>,
 }
 
 impl<'a> Printer<'a> {
@@ -44,7 +47,8 @@ impl<'a> Printer<'a> {
             (Some(OffsetExpr::At(first_offset)), Some(_), None) => first_offset,
             _ => 0,
         };
-        let has_filter = !options.grep.is_empty() || options.jq.is_some();
+        let may_skip = options.on_error == OnError::Skip && options.decoding.is_some();
+        let has_filter = options.is_search() || may_skip;
         let decoder =
             options.decoding.as_ref().map(|decoding| Box::new(RecordDecoder::new(decoding)));
         let is_direct = !has_filter && decoder.is_none();
@@ -59,6 +63,7 @@ impl<'a> Printer<'a> {
             resumed: BTreeSet::new(),
             printed: 0,
             error: None,
+            problems: Vec::new(),
         }
     }
 
@@ -74,7 +79,7 @@ impl<'a> Printer<'a> {
         is_expensive && is_independent && !may_warn
     }
 
-    /// Returns a printer for [`Printer::print_view`], if [`Printer::can_format_in_parallel`].
+    /// Returns a printer for [`Printer::print_uncounted`], if [`Printer::can_format_in_parallel`].
     pub fn for_another_thread(&self) -> Printer<'a> {
         Printer::new(self.options, false)
     }
@@ -126,34 +131,88 @@ impl<'a> Printer<'a> {
 
     /// Returns whether the record passes all filters.
     pub fn matches(&mut self, fetched: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        // A record on which decoding or the expression fails is kept, so that printing it reports
-        // the error.
-        let passes = |printer: &mut Printer<'_>, view: &RecordView<'_>| {
-            let passes = printer.with_decoded(view, |printer, view, embed, _| {
-                let is_dropped =
-                    |jq: &JqFilter| jq.run(view, embed).is_ok_and(|results| results.is_empty());
-                printer.passes_grep(view) && !printer.options.jq.as_ref().is_some_and(is_dropped)
-            });
-            passes.unwrap_or(true)
-        };
         self.is_in_range(fetched, record)
-            && (!self.has_filter || self.with_view(fetched, record, passes))
+            && (!self.has_filter || self.with_view(fetched, record, Printer::view_matches))
+    }
+
+    fn view_matches(&mut self, view: &RecordView<'_>) -> bool {
+        let result = self.filter_decoded(view, |printer, view, embed, _| {
+            let Some(jq) = &printer.options.jq else { return Ok(true) };
+            let results = jq.run(view, embed).map_err(|reason| jq_failure(view, reason))?;
+            Ok(!results.is_empty())
+        });
+        // A record on which decoding or the expression fails is kept, so that printing it reports
+        // the error. Printing also counts the problems of a record that is kept.
+        let is_kept = result.unwrap_or(true);
+        if !is_kept {
+            self.count_problems();
+        }
+        is_kept
     }
 
     /// Like [`Printer::print`], for a record that is known to be in range.
     pub fn print_view(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> bool {
-        let written = self.with_decoded(view, |printer, view, embed, decoded| {
-            if !printer.passes_grep(view) {
-                return Ok(false);
-            }
+        let is_printed = self.print_uncounted(buffer, view);
+        self.count_problems();
+        is_printed
+    }
+
+    /// Like [`Printer::print_view`], but does not count the record's problems. Use it for a record
+    /// that the run may never reach.
+    pub fn print_uncounted(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> bool {
+        let written = self.filter_decoded(view, |printer, view, embed, decoded| {
             printer.write(buffer, view, embed, decoded)
         });
         match written {
-            Ok(Ok(false)) => return false,
-            Ok(Ok(true)) => self.printed += 1,
-            Ok(Err(failure)) | Err(failure) => self.error = Some(failure),
+            Ok(false) => return false,
+            Ok(true) => self.printed += 1,
+            Err(failure) => self.error = Some(failure),
         }
         true
+    }
+
+    /// Returns whether the last record had a problem that is counted.
+    pub fn has_problems(&self) -> bool {
+        !self.problems.is_empty()
+    }
+
+    /// Returns whether `--on-error` skipped the last record.
+    pub fn has_skipped(&self) -> bool {
+        self.problems.iter().any(|problem| problem.kind == ProblemKind::Skipped)
+    }
+
+    #[inline]
+    fn count_problems(&self) {
+        if self.has_problems() {
+            self.options.problem_counts.add(&self.problems);
+        }
+    }
+
+    /// Calls `f` like [`Printer::with_decoded`], if the record passes `--grep`. Returns false if it
+    /// does not, or if `--on-error` skips it.
+    fn filter_decoded(
+        &mut self,
+        view: &RecordView<'_>,
+        f: impl FnOnce(
+            &mut Self,
+            &RecordView<'_>,
+            Embed,
+            Option<&DecodedRecord>,
+        ) -> Result<bool, Failure>,
+    ) -> Result<bool, Failure> {
+        self.problems.clear();
+        let result = self.with_decoded(view, |printer, view, embed, decoded| {
+            if printer.passes_grep(view) { f(printer, view, embed, decoded) } else { Ok(false) }
+        })?;
+        match result {
+            Some(Err(failure)) if self.options.on_error == OnError::Skip => {
+                self.problems
+                    .push(Problem { kind: ProblemKind::Skipped, message: failure.message });
+                Ok(false)
+            }
+            Some(result) => result,
+            None => Ok(false),
+        }
     }
 
     fn passes_grep(&self, view: &RecordView<'_>) -> bool {
@@ -211,18 +270,8 @@ impl<'a> Printer<'a> {
         jq: &JqFilter,
         embed: Embed,
     ) -> Result<bool, Failure> {
-        let failed = |reason| {
-            Failure::failed(
-                "jq_failed",
-                format!(
-                    "--jq failed at {}-{}, offset {}: {reason}",
-                    view.topic, view.partition, view.offset
-                ),
-            )
-        };
-        let results = jq
-            .run(view, embed)
-            .map_err(|reason| failed(reason).hint("to skip such records, use --jq 'try (EXPR)'"))?;
+        let failed = |reason| jq_failure(view, reason);
+        let results = jq.run(view, embed).map_err(failed)?;
         for result in &results {
             match &self.options.layout {
                 Layout::Csv => {
@@ -245,32 +294,33 @@ impl<'a> Printer<'a> {
     }
 
     /// Calls `f` with the decoded record and the parts of it that are nested as JSON. Fails if a
-    /// deserializer does.
+    /// deserializer does, and returns `None` if `--on-error` skips the record instead.
     fn with_decoded<T>(
         &mut self,
         view: &RecordView<'_>,
         f: impl FnOnce(&mut Self, &RecordView<'_>, Embed, Option<&DecodedRecord>) -> T,
-    ) -> Result<T, Failure> {
+    ) -> Result<Option<T>, Failure> {
         let view = RecordView { index: self.printed, ..*view };
         let internal = !self.options.raw && (view.batch.control || is_internal(view.topic));
         match if internal { DecodedRecord::of(&view) } else { None } {
             Some(decoded) => {
                 let value = decoded.value.as_ref().map(String::as_bytes);
-                Ok(f(
+                Ok(Some(f(
                     self,
                     &RecordView { key: Some(decoded.key.as_bytes()), value, ..view },
                     Embed::Both,
                     Some(&decoded),
-                ))
+                )))
             }
             None => {
                 let embed = self.options.embed;
                 let decoder =
                     if internal || view.batch.control { None } else { self.decoder.take() };
                 let Some(mut decoder) = decoder else {
-                    return Ok(f(self, &view, embed, None));
+                    return Ok(Some(f(self, &view, embed, None)));
                 };
                 let result = decoder.decode(&view, embed, |view, embed| f(self, view, embed, None));
+                self.problems.append(&mut decoder.problems);
                 self.decoder = Some(decoder);
                 result
             }

@@ -10,6 +10,7 @@ use super::committer::Committer;
 use super::merge::Merge;
 use super::plan::Plan;
 use super::printer::Printer;
+use super::search_progress::SearchProgress;
 use super::stdout::{FlushProgress, FlushUntil, TrackedStdout};
 use super::timeouts::POLL_TIMEOUT;
 use super::watch::{PartitionWatcher, StallDetector};
@@ -43,6 +44,9 @@ pub struct Reader<'a> {
     /// Set in follow mode without a group.
     pub watcher: Option<PartitionWatcher>,
     pub stalls: StallDetector,
+    pub search: SearchProgress,
+    /// With `--exec`, the number of records that are finished. The printer runs ahead of that.
+    pub finished_count: Option<u64>,
     pub failed: bool,
     pub out: Output,
 }
@@ -96,6 +100,7 @@ impl Reader<'_> {
     pub fn flush_stdout(&mut self, until: FlushUntil) -> anyhow::Result<()> {
         let started = Instant::now();
         let bytes_len = self.stdout.buffered_len();
+        self.search.make_way_for(self.stdout.buffer());
         loop {
             let progress = self.stdout.flush(until, POLL_TIMEOUT)?;
             if progress != FlushProgress::Stalled {
@@ -112,8 +117,13 @@ impl Reader<'_> {
         }
     }
 
+    /// Returns the number of records that were printed, or that `--exec` has finished.
+    pub fn records_count(&self) -> u64 {
+        self.finished_count.unwrap_or(self.printer.printed)
+    }
+
     /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
-    /// stdout.
+    /// stdout or finished by `--exec`.
     pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         for tp in &self.owned {
             if let Some(at) = self.consumer.position(tp) {
@@ -196,7 +206,7 @@ impl Reader<'_> {
     /// Returns the result after a signal. A bounded run fails, so that partial output is not
     /// mistaken for complete.
     pub fn interrupted(&self, is_bounded: bool) -> anyhow::Result<Outcome> {
-        let records = count_of(self.printer.printed, "record");
+        let records = count_of(self.records_count(), "record");
         if is_bounded {
             Err(Failure::interrupted(format!("interrupted before the end, after {records}")).into())
         } else {

@@ -9,11 +9,16 @@ use klog::types::{TopicName, TopicPartition};
 use super::args::ConsumeArgs;
 use super::backlog::Backlog;
 use super::committer::Committer;
+use super::exec::dead_letter::DeadLetters;
+use super::exec::options::ExecOptions;
+use super::exec::processor::Processor;
+use super::exec::{member, runner};
 use super::merge::Merge;
 use super::options::Options;
 use super::plan::Plan;
 use super::printer::Printer;
 use super::reader::{Interrupted, Outcome, Reader, report_partition_error};
+use super::search_progress::SearchProgress;
 use super::stdout::{TrackedStdout, UNMEASURABLE};
 use super::tail::TailSearch;
 use super::watch::{PartitionWatcher, StallDetector};
@@ -35,14 +40,27 @@ const FETCH_MIN_BYTES: (&str, &str) = ("fetch.min.bytes", "1");
 
 pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
+    let exec = ExecOptions::new(&args)?;
     let share = share::ShareOptions::new(&args, &ctx.connection)?;
     let mut options = Options::new(&args, ctx)?;
+    if let Some(exec) = &exec {
+        runner::check_syntax(&exec.command)?;
+        exec.adapt(&args, &mut options);
+    }
     if let Some(share) = share {
-        share.adapt(&args, &mut options);
-        return share::run(&share, &options, ctx);
+        share::ShareOptions::adapt(&args, &mut options);
+        return share::run(&share, exec.as_ref(), &options, ctx);
     }
 
-    let session = connect(&options, ctx)?;
+    let dead_letter = exec.as_ref().and_then(|exec| exec.dead_letter.as_ref());
+    if let Some(topic) = dead_letter {
+        DeadLetters::check_topic(topic, &options.subscription)?;
+    }
+    let session = connect(&options, dead_letter.is_some(), ctx)?;
+    let dead_letters = match dead_letter.zip(options.group.as_deref()) {
+        Some((topic, group)) => Some(DeadLetters::open(&session, topic, group)?),
+        None => None,
+    };
     let backlog = match &options.backlog {
         Some(group) => Some(Backlog::fetch(&session, group)?),
         None => None,
@@ -74,10 +92,14 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     };
 
     // Nothing was consumed before this point, so a signal could terminate the process at once.
-    let mut reader = open_reader(&session, &options, leaderless, out)?;
+    let mut reader = open_reader(&session, &options, &plan, exec.is_some(), leaderless)?;
     reader.failed = failed;
 
     let outcome = session.block_on(async {
+        if let Some(exec) = &exec {
+            let processor = Processor::new(exec, dead_letters, options.count, out);
+            return member::run(&mut reader, &options, &topics, &mut plan, processor).await;
+        }
         if options.last_per_key {
             return reader.last_per_key(&plan, &options).await;
         }
@@ -115,7 +137,7 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 }
 
-fn connect(options: &Options, ctx: &Context) -> anyhow::Result<Session> {
+fn connect(options: &Options, writes_dead_letters: bool, ctx: &Context) -> anyhow::Result<Session> {
     // With an explicit start, or with an end and no group, a missing or deleted offset must not
     // reset to the log end.
     let resets_to_earliest = options.range.from.is_some_and(|from| from != OffsetExpr::Stored)
@@ -130,6 +152,9 @@ fn connect(options: &Options, ctx: &Context) -> anyhow::Result<Session> {
     for (key, value) in &options.properties {
         config.client.set(key, value)?;
     }
+    if writes_dead_letters {
+        DeadLetters::require_acks(&mut config.client, ctx.out);
+    }
     if options.group.is_none() && config.client.consumer.group_id.is_some() {
         return Err(Failure::usage("cannot join a group through the group.id property")
             .hint("use -g GROUP")
@@ -142,12 +167,14 @@ fn connect(options: &Options, ctx: &Context) -> anyhow::Result<Session> {
 fn open_reader<'a>(
     session: &Session,
     options: &'a Options,
+    plan: &Plan,
+    runs_commands: bool,
     leaderless: BTreeSet<TopicPartition>,
-    out: Output,
 ) -> anyhow::Result<Reader<'a>> {
+    let out = session.out;
     let has_explicit_start = options.range.from.is_some_and(|expr| expr != OffsetExpr::Stored);
     let mut reader = Reader {
-        printer: Printer::new(options, out.headers),
+        printer: Printer::new(options, out.headers && !runs_commands),
         formatters: Vec::new(),
         merge: options.merges_by_time.then(Merge::default),
         stdout: TrackedStdout::open(options.group.is_some())?,
@@ -161,10 +188,15 @@ fn open_reader<'a>(
         reported_topic_ids: BTreeMap::new(),
         watcher: None,
         stalls: StallDetector::new(leaderless),
+        search: SearchProgress::new(plan.total(), out),
+        finished_count: runs_commands.then_some(0),
         failed: false,
         out,
     };
-    if reader.in_group && !reader.stdout.is_measurable() {
+    if runs_commands || !options.is_search() {
+        reader.search.clear();
+    }
+    if reader.in_group && !runs_commands && !reader.stdout.is_measurable() {
         out.warn(format!("the last 1 MiB of output will not be committed: {UNMEASURABLE}"));
     }
     reader.consumer.show_control(options.control);

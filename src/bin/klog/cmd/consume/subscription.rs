@@ -14,17 +14,24 @@ pub enum Subscription {
 }
 
 impl Subscription {
+    /// Returns whether the topic is named or matches a pattern.
+    pub fn contains(&self, topic: &TopicName) -> bool {
+        match self {
+            Subscription::Named(names) => names.contains(topic),
+            Subscription::Patterns(patterns) => {
+                patterns.iter().any(|(_, pattern)| pattern.is_match(topic.as_str()))
+            }
+        }
+    }
+
     /// Returns the subscribed topics in `cluster`.
     pub fn select<'c>(&self, cluster: &'c Cluster) -> Vec<&'c TopicInfo> {
         match self {
             Subscription::Named(names) => {
                 names.iter().filter_map(|name| cluster.topics.get(name)).collect()
             }
-            Subscription::Patterns(patterns) => {
-                let is_match = |topic: &&TopicInfo| {
-                    !topic.internal
-                        && patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str()))
-                };
+            Subscription::Patterns(_) => {
+                let is_match = |topic: &&TopicInfo| !topic.internal && self.contains(&topic.name);
                 cluster.topics.values().filter(is_match).collect()
             }
         }

@@ -153,6 +153,8 @@ impl Reader<'_> {
             }
             ControlFlow::Continue(())
         })?;
+        self.search.add(fetched, Some(end));
+        self.search.show();
         Ok(())
     }
 }

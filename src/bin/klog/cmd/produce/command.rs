@@ -108,6 +108,9 @@ pub struct ProduceArgs {
     /// A FILE is registered under TOPIC-key.
     #[arg(long, value_name = "SCHEMA", hide_short_help = true)]
     pub key_schema: Option<String>,
+    /// Look for .proto imports in DIR (repeatable)
+    #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
+    pub proto_path: Vec<PathBuf>,
     /// Decimal mark of CSV numbers: point or comma
     ///
     /// By default, the file's unambiguous numbers decide.

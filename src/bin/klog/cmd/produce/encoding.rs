@@ -94,7 +94,7 @@ fn serializer(
     }
 
     let subject = options.topic.as_ref().map(|topic| part.subject(topic.as_str()));
-    let Some(file) = FileSelector::parse(selector) else {
+    let Some(file) = FileSelector::parse(selector, &options.proto_path) else {
         let registry = registry::require(ctx, url)?;
         let serializer = Serializer::registered(&registry, selector, subject.as_deref());
         return Ok(serializer.map_err(Failure::from)?);

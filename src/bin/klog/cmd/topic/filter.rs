@@ -1,5 +1,7 @@
 //! The flags with which `topic copy` and `topic redrive` select records.
 
+use std::path::PathBuf;
+
 use klog::toolkit::format::filter::{Predicate, RecordFilter};
 use klog::toolkit::format::jq::{JqFilter, JqResult};
 use klog::toolkit::format::jsonl::Embed;
@@ -12,7 +14,8 @@ use serde_json::json;
 use siphasher::sip::SipHasher;
 
 use crate::args;
-use crate::cmd::consume::decoding::{DecodingOptions, RecordDecoder};
+use crate::cmd::consume::bad_records::{OnError, Problem, ProblemCounts, ProblemKind, jq_failure};
+use crate::cmd::consume::decoding::{DecodingFlags, DecodingOptions, RecordDecoder};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
@@ -42,6 +45,15 @@ pub struct FilterArgs {
     /// original bytes.
     #[arg(short = 's', long, value_name = "TYPE")]
     deserializer: Vec<String>,
+    /// On a bad record: fail (default), skip or raw
+    ///
+    /// 'skip' leaves out a record that -s cannot decode or on which --jq fails. 'raw' filters an
+    /// undecodable record by its stored bytes. Both count such records.
+    #[arg(long, value_name = "ACTION", default_value = "fail", hide_default_value = true)]
+    on_error: OnError,
+    /// Look for .proto imports in DIR (repeatable)
+    #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
+    proto_path: Vec<PathBuf>,
     /// Schema registry for -s
     #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
     registry: Option<String>,
@@ -57,6 +69,8 @@ pub struct Filter {
     grep: Vec<RecordFilter>,
     jq: Option<JqFilter>,
     decoding: Option<DecodingOptions>,
+    on_error: OnError,
+    problem_counts: ProblemCounts,
     out: Output,
 }
 
@@ -80,14 +94,13 @@ impl Filter {
         let decoding = if args.deserializer.is_empty() {
             None
         } else {
-            let registry = args.registry.as_deref();
-            Some(DecodingOptions::parse(
-                &args.deserializer,
-                registry,
-                reads_keys,
-                args.jq.is_some(),
-                ctx,
-            ))
+            let flags = DecodingFlags {
+                deserializers: &args.deserializer,
+                registry: args.registry.as_deref(),
+                proto_path: &args.proto_path,
+                on_error: args.on_error,
+            };
+            Some(DecodingOptions::parse(flags, reads_keys, args.jq.is_some(), ctx))
         };
         Ok(Filter {
             range,
@@ -100,6 +113,8 @@ impl Filter {
                 .collect::<Result<_, _>>()?,
             jq: args.jq.as_deref().map(JqFilter::parse).transpose()?,
             decoding: decoding.transpose()?,
+            on_error: args.on_error,
+            problem_counts: ProblemCounts::new(ctx.out),
             out: ctx.out,
         })
     }
@@ -118,13 +133,10 @@ impl Filter {
         let mut decoder =
             if reads_contents { self.decoding.as_ref().map(RecordDecoder::new) } else { None };
         Some(Box::new(move |view: &RecordView<'_>| {
-            let selected = match &mut decoder {
-                _ if !times.contains(view.timestamp) => Ok(false),
-                Some(decoder) => decoder
-                    .decode(view, Embed::Value, |view, embed| self.matches(view, embed))
-                    .flatten(),
-                None => self.matches(view, Embed::Value),
-            };
+            if !times.contains(view.timestamp) {
+                return Ok(false);
+            }
+            let selected = self.select(decoder.as_mut(), view);
             selected.map_err(|failure| ToolError {
                 kind: ToolErrorKind::FilterFailed(failure.code),
                 hint: self.out.hint(&failure),
@@ -133,21 +145,36 @@ impl Filter {
         }))
     }
 
+    /// Decodes and matches a record, and applies `--on-error`.
+    fn select(
+        &self,
+        decoder: Option<&mut RecordDecoder<'_>>,
+        view: &RecordView<'_>,
+    ) -> Result<bool, Failure> {
+        let matched = match decoder {
+            Some(decoder) => {
+                let matched =
+                    decoder.decode(view, Embed::Value, |view, embed| self.matches(view, embed))?;
+                self.problem_counts.add(&decoder.problems);
+                matched.unwrap_or(Ok(false))
+            }
+            None => self.matches(view, Embed::Value),
+        };
+        match matched {
+            Err(Failure { message, .. }) if self.on_error == OnError::Skip => {
+                self.problem_counts.add(&[Problem { kind: ProblemKind::Skipped, message }]);
+                Ok(false)
+            }
+            matched => matched,
+        }
+    }
+
     fn matches(&self, view: &RecordView<'_>, embed: Embed) -> Result<bool, Failure> {
         if !self.grep.iter().all(|grep| grep.matches(view)) {
             return Ok(false);
         }
         let Some(jq) = &self.jq else { return Ok(true) };
-        let results = jq.run(view, embed).map_err(|reason| {
-            Failure::failed(
-                "jq_failed",
-                format!(
-                    "--jq failed at {}-{}, offset {}: {reason}",
-                    view.topic, view.partition, view.offset
-                ),
-            )
-            .hint("to skip such records, use --jq 'try (EXPR)'")
-        })?;
+        let results = jq.run(view, embed).map_err(|reason| jq_failure(view, reason))?;
         Ok(results.iter().any(JqResult::is_true))
     }
 }

@@ -89,8 +89,9 @@ pub fn command() -> Subcommand {
     Subcommand::new("redrive", "Send dead letters back to their original topics", run)
         .details(
             "The original topic and partition come from the error headers of Spring Kafka, Spring \
-             Cloud Stream, Quarkus, Kafka Connect, Kafka Streams or a share group. The last \
-             failure wins. A record that goes to another topic is partitioned by its key. Keys, \
+             Cloud Stream, Quarkus, Kafka Connect, Kafka Streams, a share group or 'klog consume \
+             --dead-letter'. The last failure wins. \
+             A record that goes to another topic is partitioned by its key. Keys, \
              values and user headers keep their bytes, the error headers are removed, and the \
              timestamp is the current time. If a dead letter has only headers, its original is \
              fetched by offset.\n\nIf the key of a record has a newer value or a tombstone in a \

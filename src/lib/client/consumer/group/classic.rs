@@ -325,6 +325,8 @@ impl ClassicProtocol {
                 client.mark_unresponsive(coordinator);
                 return error;
             }
+            // A member cannot expire while the coordinator delays its request.
+            self.member.renew_session(shared.config.session_timeout);
             // An error response would have arrived by now. The coordinator is waiting for other
             // members, so earlier errors are obsolete.
             if started.elapsed() >= config.request_timeout.min(config.api_timeout / 2) {
@@ -353,13 +355,22 @@ impl ClassicProtocol {
         self.check(response.error_code)
     }
 
+    /// Interprets the error code of a response, which also tells whether the session goes on.
     fn check(&self, code: i16) -> Result<(), Interrupt> {
-        match ErrorCode::from(code) {
+        let result = match ErrorCode::from(code) {
             ErrorCode::None => Ok(()),
             ErrorCode::RebalanceInProgress => Err(Interrupt::Rebalance),
             ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration => Err(Interrupt::Fenced),
             code => Err(self.member.error(code, None).into()),
+        };
+        match result {
+            Ok(()) | Err(Interrupt::Rebalance) => {
+                self.member.renew_session(self.member.shared.config.session_timeout);
+            }
+            Err(Interrupt::Fenced | Interrupt::Fatal(_)) => self.member.end_session(),
+            Err(Interrupt::Retriable(_)) => {}
         }
+        result
     }
 
     /// Returns the subscribed topics. A pattern selects from the existing topics that are not

@@ -322,6 +322,8 @@ impl ConsumerProtocol {
         self.interval = Duration::from_millis(
             u64::try_from(response.heartbeat_interval_ms).unwrap_or_default(),
         );
+        // Brokers do not report their session timeout, but it spans several heartbeats.
+        self.member.renew_session(self.member.shared.config.session_timeout.max(3 * self.interval));
         if let Some(id) = response.member_id {
             self.member.id = id;
         }

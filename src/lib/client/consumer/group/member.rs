@@ -191,6 +191,15 @@ impl Member {
         Interrupt::Fenced
     }
 
+    /// Records that the coordinator keeps the member for `timeout` from now.
+    pub fn renew_session(&self, timeout: Duration) {
+        self.shared.state().session_end = Some(Instant::now() + timeout);
+    }
+
+    pub fn end_session(&self) {
+        self.shared.state().session_end = None;
+    }
+
     pub fn reset_backoff(&mut self) {
         self.failures = 0;
         self.shared.state().coordinator_failure = None;
@@ -217,6 +226,7 @@ impl Member {
     }
 
     async fn lose_partitions(&mut self) {
+        self.end_session();
         self.is_announced = false;
         let owned = std::mem::take(&mut self.owned);
         let lost = self.visible(&owned);

@@ -10,6 +10,7 @@ mod start;
 
 use klog::client::ShareConsumer;
 
+use super::exec::options::ExecOptions;
 use super::options::Options;
 use super::printer::Printer;
 use super::selection;
@@ -21,11 +22,13 @@ pub use options::ShareOptions;
 use queue::Queue;
 
 /// Consumes until `-e`, `-c`, `--timeout`, a signal or an error ends the run.
-pub fn run(share: &ShareOptions, options: &Options, ctx: &Context) -> anyhow::Result<()> {
+pub fn run(
+    share: &ShareOptions,
+    exec_options: Option<&ExecOptions>,
+    options: &Options,
+    ctx: &Context,
+) -> anyhow::Result<()> {
     let out = ctx.out;
-    if let Some(command) = &share.command {
-        exec::check_syntax(command)?;
-    }
     let session = Session::open_parallel(crate::session::config(ctx)?)?;
     if session.client.config().consumer.group_id.is_some() {
         return Err(Failure::usage(
@@ -51,9 +54,9 @@ pub fn run(share: &ShareOptions, options: &Options, ctx: &Context) -> anyhow::Re
     let mut queue =
         Queue::new(&session.client, consumer, &share.group, topics, options, shutdown, out);
     session.block_on(async {
-        let result = match &share.command {
-            Some(command) => {
-                exec::run(&mut queue, Printer::new(options, false), command, share).await
+        let result = match exec_options {
+            Some(exec_options) => {
+                exec::run(&mut queue, Printer::new(options, false), exec_options).await
             }
             None => print::run(&mut queue, Printer::new(options, out.headers)).await,
         };

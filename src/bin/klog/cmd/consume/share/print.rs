@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use klog::client::{AcknowledgeType, ShareDelivery, ShareRecords};
 use klog::types::TopicPartition;
 
-use super::format::format_record;
+use super::format::{Formatted, format_record};
 use super::queue::Queue;
 use crate::cmd::consume::printer::Printer;
 use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
@@ -67,11 +67,16 @@ impl RecordWriter<'_> {
         let flow = records.for_each(|record, delivery| {
             // Continue after a bad record, or each rerun would also use up a delivery attempt of
             // the records behind it.
-            if let Err(error) =
-                format_record(&mut self.printer, self.stdout.buffer(), fetched, record)
-            {
-                failure.get_or_insert(error);
-                return ControlFlow::Continue(());
+            match format_record(&mut self.printer, self.stdout.buffer(), fetched, record) {
+                Ok(Formatted::Appended) => {}
+                Ok(Formatted::Skipped) => {
+                    queue.consumer.acknowledge(&[delivery], AcknowledgeType::Reject);
+                    return ControlFlow::Continue(());
+                }
+                Err(error) => {
+                    failure.get_or_insert(error);
+                    return ControlFlow::Continue(());
+                }
             }
             self.unread.push(delivery);
             let is_due = self.stdout.end_record(index, record.offset.next());

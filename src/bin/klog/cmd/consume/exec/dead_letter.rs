@@ -1,0 +1,120 @@
+//! `--dead-letter`: copies a record that keeps failing to another topic.
+
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use klog::client::{Acks, ClientConfig, ClientError, Header, NewRecord, Producer};
+use klog::types::{TopicName, TopicPartition};
+
+use super::queue::QueuedRecord;
+use crate::cmd::consume::subscription::Subscription;
+use crate::error::Failure;
+use crate::output::Output;
+use crate::session::Session;
+
+/// The prefix of the error headers, which `topic redrive` reads and removes.
+const HEADER_PREFIX: &str = "__klog.errors.";
+
+pub struct DeadLetters {
+    pub topic: TopicName,
+    group: String,
+    producer: Arc<Producer>,
+}
+
+impl DeadLetters {
+    /// Fails if `topic` is consumed, because its records would circle forever.
+    pub fn check_topic(topic: &TopicName, subscription: &Subscription) -> Result<(), Failure> {
+        if !subscription.contains(topic) {
+            return Ok(());
+        }
+        Err(Failure::usage(format!("the dead-letter topic '{topic}' is also consumed"))
+            .hint("choose another topic for --dead-letter"))
+    }
+
+    /// Makes the producer wait for all in-sync replicas, because the record's offset is committed
+    /// next.
+    pub fn require_acks(config: &mut ClientConfig, out: Output) {
+        if config.producer.acks != Acks::All {
+            out.warn("ignoring acks: dead letters are always written with acks=all");
+            config.producer.acks = Acks::All;
+        }
+    }
+
+    /// Fails if the topic does not exist, which must not go unnoticed until a record fails.
+    pub fn open(session: &Session, topic: &TopicName, group: &str) -> anyhow::Result<DeadLetters> {
+        let producer = session.enter(|| Producer::new(&session.client, |_| {}));
+        match session.block_on(producer.topic(topic)) {
+            Ok(_) => {}
+            Err(ClientError::UnknownTopic { .. }) => {
+                let message = format!("the dead-letter topic '{topic}' does not exist");
+                let hint = format!("run: klog topic create {topic}");
+                return Err(Failure::failed("unknown_topic", message).hint(hint).into());
+            }
+            Err(error) => return Err(error.into()),
+        }
+
+        // The check is optional, because it needs a permission of its own.
+        let configs = session.topic_configs(topic.as_str()).unwrap_or_default();
+        let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
+        let policy = policy.and_then(|entry| entry.value.as_deref()).unwrap_or_default();
+        if policy.contains("compact") {
+            session.out.warn(format!(
+                "the dead-letter topic '{topic}' is compacted, so it keeps only the last dead \
+                 letter of each key"
+            ));
+        }
+        Ok(DeadLetters {
+            topic: topic.clone(),
+            group: group.to_owned(),
+            producer: Arc::new(producer),
+        })
+    }
+
+    /// Returns the write of a record's key, value and headers, followed by the error headers. The
+    /// dead letter gets the current time, so that retention does not delete it early.
+    pub fn write(
+        &self,
+        tp: &TopicPartition,
+        queued: &QueuedRecord,
+        delivery_count: u32,
+        status: ExitStatus,
+    ) -> BoxFuture<'static, Result<(), ClientError>> {
+        let errors = [
+            ("topic", tp.topic.to_string()),
+            ("partition", tp.partition.to_string()),
+            ("offset", queued.record.offset.to_string()),
+            ("group", self.group.clone()),
+            ("delivery.count", delivery_count.to_string()),
+            ("message", status.to_string()),
+        ];
+        let errors = errors.map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), value));
+        let QueuedRecord { record, compression } = queued.clone();
+        let producer = Arc::clone(&self.producer);
+        let topic = self.topic.clone();
+        let tp = tp.clone();
+        let write = async move {
+            let mut writer = producer.topic(&topic).await?;
+            // A large record may fit the topic's limit only if it is compressed again.
+            writer.set_compression(compression);
+            let mut own_headers = Vec::new();
+            let view = record.view(&tp, &mut own_headers);
+            let own = view.headers.iter().map(|own| Header { key: own.name, value: own.value });
+            let added = errors.iter().map(|(name, value)| Header {
+                key: name.as_bytes(),
+                value: Some(value.as_bytes()),
+            });
+            let headers: Vec<Header<'_>> = own.chain(added).collect();
+            let letter = NewRecord {
+                key: view.key,
+                value: view.value,
+                headers: &headers,
+                ..NewRecord::default()
+            };
+            writer.send(&letter).await?;
+            Ok(())
+        };
+        write.boxed()
+    }
+}

@@ -1,0 +1,380 @@
+//! The loop of `-g --exec`: keeps the membership, and commits what the commands have processed.
+//!
+//! These rules keep each partition in order and lose no record:
+//!
+//! - A partition's position is its first queued record, and never the consumer's position.
+//! - The loop does not wait for a command. It goes on polling, and pauses full partitions.
+//! - A poll completes a revocation. So the loop stops polling until the commands of the revoked
+//!   partitions have ended or are killed, and their offsets are committed.
+//! - No command runs without a session, because its partition may have another owner.
+//! - After a signal or an error, nothing starts: no command, no retry and no dead letter.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::{Duration, Instant};
+
+use klog::client::{Consumer, ConsumerConfig, Event};
+use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
+use klog::types::{TopicName, TopicPartition};
+
+use super::jobs::Joined;
+use super::processor::{BACKLOG_BYTES_MAX, Processor};
+use crate::cmd::consume::options::Options;
+use crate::cmd::consume::plan::Plan;
+use crate::cmd::consume::poll::WaitState;
+use crate::cmd::consume::reader::{Interrupted, Outcome, Reader};
+use crate::cmd::consume::timeouts::POLL_TIMEOUT;
+use crate::output::is_peer_closed;
+
+/// The share of a rebalance's time that commands get. The rest is for the commit and the join.
+const REBALANCE_SHARE: f64 = 0.9;
+
+struct Member<'m, 'a> {
+    reader: &'m mut Reader<'a>,
+    options: &'m Options,
+    plan: &'m mut Plan,
+    processor: Processor<'m>,
+    waits: WaitState,
+    /// The partitions that are paused because too much is queued.
+    paused: BTreeSet<TopicPartition>,
+    revocation: Option<Revocation>,
+    stop: Option<Stop>,
+    /// False once the consumer has failed.
+    can_poll: bool,
+}
+
+/// Partitions that the group waits for.
+struct Revocation {
+    partitions: BTreeSet<TopicPartition>,
+    /// When their commands are killed.
+    deadline: Instant,
+}
+
+/// Why the run ends once the running jobs have.
+struct Stop {
+    error: anyhow::Error,
+    /// When the jobs are killed.
+    deadline: Instant,
+}
+
+/// Processes records until the plan is done, or until `-c`, `--timeout`, a signal or an error ends
+/// the run. The caller commits the final positions.
+pub async fn run(
+    reader: &mut Reader<'_>,
+    options: &Options,
+    topics: &[TopicName],
+    plan: &mut Plan,
+    processor: Processor<'_>,
+) -> anyhow::Result<Outcome> {
+    reader.consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
+    reader.consumer.set_retry_timeout(plan.has_end().then_some(NO_LEADER_TIMEOUT));
+    reader.subscribe(options, topics).await?;
+    let mut member = Member {
+        reader,
+        options,
+        plan,
+        processor,
+        waits: WaitState::new(),
+        paused: BTreeSet::new(),
+        revocation: None,
+        stop: None,
+        can_poll: true,
+    };
+    let outcome = member.run().await;
+    member.processor.report_dead_letters();
+    outcome
+}
+
+impl Member<'_, '_> {
+    async fn run(&mut self) -> anyhow::Result<Outcome> {
+        loop {
+            while let Some(joined) = self.processor.jobs.try_join_next() {
+                self.on_job_end(joined);
+            }
+            self.check_stop();
+            self.kill_overdue();
+            let wait = self.start_jobs();
+            self.update_positions();
+
+            if self.processor.jobs.count() == 0
+                && let Some(outcome) = self.outcome().await
+            {
+                return outcome;
+            }
+            let result = self.step(wait.min(POLL_TIMEOUT)).await;
+            self.stop_on_error(result);
+        }
+    }
+
+    fn config(&self) -> &ConsumerConfig {
+        &self.reader.consumer.client().config().consumer
+    }
+
+    /// Stops the run. The first error is its result, but any other replaces a signal.
+    fn stop_on_error(&mut self, result: anyhow::Result<()>) {
+        let Err(error) = result else { return };
+        let deadline = Instant::now() + self.config().poll_interval_max;
+        match &mut self.stop {
+            None => self.stop = Some(Stop { error, deadline }),
+            Some(stop) if stop.error.is::<Interrupted>() => stop.error = error,
+            Some(_) => self.reader.out.warn_once(format!("{error:#}")),
+        }
+    }
+
+    fn check_stop(&mut self) {
+        if self.stop.is_some() {
+            return;
+        }
+        if self.reader.shutdown.is_requested() {
+            self.stop_on_error(Err(Interrupted.into()));
+        } else if is_peer_closed(&io::stdout()) {
+            // The commands inherit stdout, so they would all fail.
+            self.stop_on_error(Err(io::Error::from(io::ErrorKind::BrokenPipe).into()));
+        }
+    }
+
+    fn on_job_end(&mut self, joined: Joined) {
+        self.check_stop();
+        let result = self.processor.finish(joined, self.stop.is_some());
+        self.stop_on_error(result);
+        self.waits.last_record = Instant::now();
+    }
+
+    /// Kills the commands that must not run any longer.
+    fn kill_overdue(&mut self) {
+        let now = Instant::now();
+        let is_revoked = |tp: &TopicPartition| {
+            let revocation = self.revocation.as_ref();
+            revocation.is_some_and(|it| now >= it.deadline && it.partitions.contains(tp))
+        };
+        let has_session = self.reader.consumer.has_session();
+        for tp in self.processor.jobs.partitions() {
+            let reason = if !has_session {
+                "the group session has expired (session.timeout.ms)"
+            } else if is_revoked(&tp) {
+                "the rebalance cannot wait any longer (max.poll.interval.ms)"
+            } else if self.stop.as_ref().is_some_and(|stop| now >= stop.deadline) {
+                "the shutdown cannot wait any longer (max.poll.interval.ms)"
+            } else {
+                continue;
+            };
+            self.processor.kill(&tp, reason);
+        }
+    }
+
+    /// Returns the time until another job may be due.
+    fn start_jobs(&mut self) -> Duration {
+        if self.stop.is_some() {
+            return Duration::MAX;
+        }
+        let Reader { printer, consumer, shutdown, .. } = &mut *self.reader;
+        let may_start = |tp: &TopicPartition| {
+            let is_revoked = self.revocation.as_ref().is_some_and(|it| it.partitions.contains(tp));
+            !is_revoked
+                && !consumer.is_revocation_pending(tp)
+                && consumer.has_session()
+                && !shutdown.is_requested()
+        };
+        let is_at_end = |tp: &TopicPartition| !self.plan.open().contains(tp);
+        match self.processor.start_jobs(printer, &may_start, &is_at_end) {
+            Ok(wait) => wait,
+            Err(error) => {
+                self.stop_on_error(Err(error));
+                Duration::ZERO
+            }
+        }
+    }
+
+    /// Passes the progress on to the reader, which commits it.
+    fn update_positions(&mut self) {
+        for (tp, position) in self.processor.take_positions() {
+            let index = self.reader.stdout.index(&tp);
+            self.reader.stdout.skip_to(index, position);
+        }
+        self.reader.finished_count = Some(self.processor.finished_count);
+    }
+
+    /// Returns the result if the run is over. Call it only while no job is running.
+    async fn outcome(&mut self) -> Option<anyhow::Result<Outcome>> {
+        let is_done = self.plan.is_done() && self.processor.is_idle();
+        let is_count_reached = self.processor.is_count_reached();
+        if let Some(Stop { error, .. }) = self.stop.take() {
+            // A signal during the last command has not cut the run short.
+            let is_complete = error.is::<Interrupted>() && (is_done || is_count_reached);
+            return Some(if is_complete { Ok(self.reader.outcome()) } else { Err(error) });
+        }
+        if is_count_reached {
+            return Some(Ok(self.reader.outcome()));
+        }
+        if is_done {
+            return Some(self.reader.finish_plan(self.plan).await.map(|()| self.reader.outcome()));
+        }
+        if self.processor.has_work() && self.reader.consumer.has_session() {
+            self.waits.last_record = Instant::now();
+        }
+        if !self.waits.has_timed_out(self.options) {
+            return None;
+        }
+        Some(self.reader.timed_out(self.options, self.plan, &self.waits))
+    }
+
+    /// Waits up to `wait` for a job to end or for an event, and handles it.
+    async fn step(&mut self, wait: Duration) -> anyhow::Result<()> {
+        let jobs = &self.processor.jobs;
+        let is_drained = |it: &mut Revocation| !it.partitions.iter().any(|tp| jobs.is_running(tp));
+        if let Some(revocation) = self.revocation.take_if(is_drained) {
+            return self.give_up(revocation.partitions).await;
+        }
+
+        self.pause_full_partitions();
+        if self.can_poll && self.revocation.is_none() {
+            self.poll(wait).await?;
+        } else {
+            self.reader.consumer.keep_alive();
+            tokio::select! {
+                Some(joined) = self.processor.jobs.join_next() => self.on_job_end(joined),
+                () = tokio::time::sleep(wait) => {}
+            }
+        }
+
+        self.update_positions();
+        self.reader.commit_if_due()?;
+        if self.stop.is_some() {
+            return Ok(());
+        }
+        if let Some(error) = self.reader.join_error(self.plan) {
+            return Err(anyhow::Error::from(error).context("cannot join the group"));
+        }
+        self.reader.check_assignment_wait(self.plan, &mut self.waits)?;
+        Ok(self.reader.follow_changes(self.plan).await?)
+    }
+
+    fn pause_full_partitions(&mut self) {
+        let full = self.processor.full_partitions(&self.reader.owned);
+        for tp in full.difference(&self.paused) {
+            self.reader.consumer.pause(tp);
+        }
+        for tp in self.paused.difference(&full) {
+            // A partition stays paused at the end of its range.
+            if self.plan.open().contains(tp) {
+                self.reader.consumer.resume(tp);
+            }
+        }
+        self.paused = full;
+    }
+
+    async fn poll(&mut self, wait: Duration) -> anyhow::Result<()> {
+        let polled = tokio::select! {
+            biased;
+            polled = self.reader.consumer.poll(wait) => polled,
+            Some(joined) = self.processor.jobs.join_next() => {
+                self.on_job_end(joined);
+                return Ok(());
+            }
+        };
+        self.can_poll = polled.is_ok();
+        let Some(event) = polled? else {
+            if self.stop.is_none() {
+                let unfinished = self.processor.unfinished();
+                self.reader.check_ends(self.plan, &unfinished).await;
+                self.reader.report_unreachable(self.plan, &mut self.waits);
+            }
+            return Ok(());
+        };
+        let restarts_timeout = self.reader.observe(&event, &mut self.waits);
+        self.on_event(event).await?;
+        if restarts_timeout {
+            self.waits.last_record = Instant::now();
+        }
+        Ok(())
+    }
+
+    async fn on_event(&mut self, event: Event) -> anyhow::Result<()> {
+        match event {
+            Event::Records(fetched) => {
+                let tp = fetched.tp().clone();
+                if !self.reader.owned.contains(&tp) {
+                    self.reader.consumer.pause(&tp);
+                    return Ok(());
+                }
+                let is_wanted = self.reader.accept_fetch(&fetched, self.plan);
+                if !is_wanted {
+                    return Ok(());
+                }
+                let end = self.plan.end(&tp);
+                let is_finished = self.plan.advance(&tp, fetched.next_offset());
+                if is_finished {
+                    self.reader.consumer.pause(&tp);
+                }
+                self.processor.push(fetched, end);
+            }
+            // These partitions stay unowned, so nothing is queued or committed for them.
+            Event::Assigned(_) if self.stop.is_some() => {}
+            Event::Assigned(partitions) => {
+                // The consumer also restarts partitions whose topic has reappeared.
+                self.discard(&partitions, "its partition was assigned again");
+                self.reader.on_assigned(&partitions, self.options, self.plan).await?;
+            }
+            Event::Revoked(partitions) => {
+                for tp in partitions.iter().filter(|tp| self.processor.jobs.is_running(tp)) {
+                    self.reader.out.debug(format!("waiting for {tp} before the rebalance"));
+                }
+                // The group's timer may have started one heartbeat before this member heard of it.
+                let config = self.config();
+                let allowed = config.poll_interval_max.saturating_sub(config.heartbeat_interval);
+                let deadline = Instant::now() + allowed.mul_f64(REBALANCE_SHARE);
+                self.revocation = Some(Revocation { partitions, deadline });
+            }
+            Event::Lost(partitions) => {
+                self.discard(&partitions, "its partition was lost");
+                self.reader.on_lost(&partitions, self.plan);
+            }
+            Event::Remade(partitions) => {
+                self.discard(&partitions, "its topic was deleted");
+                self.reader.on_recreated(&partitions, self.plan)?;
+            }
+            Event::Failed { tp, error } => self.reader.fail(&tp, error, self.plan)?,
+        }
+        Ok(())
+    }
+
+    /// Commits, and drops revoked partitions whose commands have ended.
+    async fn give_up(&mut self, partitions: BTreeSet<TopicPartition>) -> anyhow::Result<()> {
+        let positions = self.reader.positions();
+        let Reader { committer, consumer, .. } = &mut *self.reader;
+        // The commands of other partitions must be killed if the session expires meanwhile.
+        let committed = tokio::select! {
+            result = committer.commit_and_wait(consumer, positions) => Some(result),
+            () = session_end(consumer) => None,
+        };
+        self.discard(&partitions, "its partition was revoked");
+        self.reader.complete_revocation(partitions, self.plan);
+        match committed.transpose()? {
+            Some(retriable_error) => self.reader.report_rebalance_commit(retriable_error),
+            None => self.reader.warn_evicted(),
+        }
+        Ok(())
+    }
+
+    /// Kills the commands of partitions and drops their records and positions.
+    fn discard(&mut self, partitions: &BTreeSet<TopicPartition>, reason: &str) {
+        for tp in partitions {
+            let had_records = self.processor.discard(tp, reason);
+            if had_records {
+                self.plan.reopen(tp);
+            }
+            self.reader.forget(tp, self.plan);
+            let was_paused = self.paused.remove(tp);
+            if was_paused {
+                self.reader.consumer.resume(tp);
+            }
+        }
+    }
+}
+
+async fn session_end(consumer: &Consumer) {
+    while consumer.has_session() {
+        consumer.keep_alive();
+        tokio::time::sleep(POLL_TIMEOUT).await;
+    }
+}
