@@ -1,8 +1,9 @@
 //! `klog consume -g --exec`, and the progress of a search.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Lines};
-use std::process::{ChildStdout, Command, Stdio};
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
@@ -25,7 +26,7 @@ const PROTOCOLS: [&str; 3] = [
 /// A member of group `g` that consumes topic `t`.
 struct Member {
     process: KillOnDrop,
-    stdout: Lines<BufReader<ChildStdout>>,
+    stdout: Receiver<String>,
     directory: TempDir,
 }
 
@@ -39,13 +40,17 @@ impl Member {
         command.arg("-Xheartbeat.interval.ms=100").args(flags.split_whitespace());
         command.stderr(File::create(directory.path().join("stderr")).unwrap());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let stdout = BufReader::new(child.stdout.take().unwrap()).lines();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        let (sender, stdout) = mpsc::channel();
+        std::thread::spawn(move || lines.try_for_each(|line| sender.send(line.unwrap())));
         Member { process: KillOnDrop(child), stdout, directory }
     }
 
     /// Returns `None` once klog and all processes of its commands have ended.
     fn line(&mut self) -> Option<String> {
-        self.stdout.next().map(Result::unwrap)
+        let line = self.stdout.recv_timeout(TEST_TIMEOUT);
+        assert_ne!(line, Err(RecvTimeoutError::Timeout), "{}", self.stderr());
+        line.ok()
     }
 
     fn stderr(&self) -> String {
