@@ -71,7 +71,7 @@ pub struct ConsumeArgs {
     pub max_dead_letters: Option<u64>,
     /// With -g, give each command up to N records
     ///
-    /// They are from one partition, and each ends with the delimiter. A batch also ends near 16 MiB.
+    /// They are from one partition, and each ends with the delimiter. A batch ends near 16 MiB.
     #[arg(long, value_name = "N", hide_short_help = true)]
     pub batch: Option<usize>,
     /// Wait for a batch to fill [default: 200ms]
@@ -127,6 +127,7 @@ pub struct ConsumeArgs {
     /// it. 'skip' leaves it out: -g commits it, and --share rejects it. 'raw' uses the stored bytes
     /// of what cannot be decoded. Both count such records. An unreachable registry always fails.
     #[arg(long, value_name = "ACTION", default_value = "fail", hide_default_value = true)]
+    #[arg(hide_short_help = true)]
     pub on_error: OnError,
     /// Look for .proto imports in DIR (repeatable)
     #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
@@ -169,7 +170,7 @@ pub struct ConsumeArgs {
     #[arg(short = 'D', long, value_name = "DELIM", value_parser = unescape)]
     pub delimiter: Option<Bytes>,
     /// Print null keys and values (tombstones) as NULL
-    #[arg(short = 'Z', long)]
+    #[arg(short = 'Z', long, hide_short_help = true)]
     pub null: bool,
     /// Filter by key (k:), value (v:), header (h:NAME:)
     ///
@@ -181,6 +182,7 @@ pub struct ConsumeArgs {
     /// 'committed' (read_committed) hides the records of open and aborted transactions.
     /// 'uncommitted' (read_uncommitted) shows them.
     #[arg(long, value_name = "LEVEL", value_parser = ["committed", "uncommitted"])]
+    #[arg(hide_short_help = true)]
     pub isolation: Option<String>,
     /// Also print transaction markers (control records)
     #[arg(long, hide_short_help = true)]

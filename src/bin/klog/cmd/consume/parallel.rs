@@ -213,7 +213,7 @@ impl<'p, 'r> Formatted<'p, 'r> {
                 &mut text,
                 &RecordView::of(fetched, record, &HeaderView::all(record)),
             );
-            // The main printer takes over here, so that it counts only records that the run reaches.
+            // The main printer takes over, and counts the record only if the run reaches it.
             if printer.has_problems() {
                 printer.error = None;
                 break;

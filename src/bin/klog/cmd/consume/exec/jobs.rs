@@ -83,7 +83,7 @@ impl Jobs {
         self.tasks.try_join_next_with_id()
     }
 
-    /// Returns the result of a job, unless it was killed. Its partition may have a newer job by now.
+    /// Returns the result of a job, unless it was killed. Its partition may have a newer one.
     pub fn finish(
         &mut self,
         joined: Joined,

@@ -195,7 +195,7 @@ impl PartitionQueue {
         first.fetched.rewound().is_none() || self.batch.is_empty()
     }
 
-    /// Moves some record batches of the first fetch to `records`, and removes that fetch at its end.
+    /// Moves some record batches of the first fetch to `records`, and removes it at its end.
     fn decompress(&mut self, printer: &Printer<'_>) -> Result<(), ClientError> {
         let Some(QueuedFetch { fetched, end, taken_count }) = self.fetches.front_mut() else {
             return Ok(());
