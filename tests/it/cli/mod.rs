@@ -4,6 +4,8 @@ mod avro_files;
 mod browse;
 mod consume;
 mod consumer_protocol;
+mod exec;
+mod exec_crashes;
 mod follow;
 mod group;
 mod input_limits;
