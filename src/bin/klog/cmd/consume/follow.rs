@@ -88,17 +88,23 @@ impl Reader<'_> {
 
     /// Warns about unresponsive leaders, because follow mode waits for them indefinitely.
     fn warn_stalled(&mut self, plan: &Plan) {
+        if plan.has_end() || Instant::now() < self.stalls.next_check {
+            return;
+        }
         // There is a separate warning if no broker is reachable.
-        if plan.has_end()
-            || Instant::now() < self.stalls.next_check
-            || self.consumer.unreachable().is_some()
-        {
+        if self.consumer.unreachable().is_some() {
+            self.stalls.forget_suspects();
             return;
         }
         self.stalls.next_check = Instant::now() + NOTICE_AFTER;
         let waiting =
             plan.open().iter().filter(|tp| self.consumer.waits_for_leader(tp)).cloned().collect();
         let stalled = self.stalls.update(waiting);
+        let resumed = self.stalls.take_resumed(plan.open());
+        if !resumed.is_empty() {
+            let names: Vec<String> = resumed.iter().map(ToString::to_string).collect();
+            self.out.warn(format!("fetching {} again", names.join(", ")));
+        }
         let cluster = self.consumer.client().cluster();
         let errors = stalled.iter().map(|tp| (tp, self.consumer.fetch_error(tp)));
         for line in stall_warnings(&cluster, errors) {

@@ -32,8 +32,6 @@ pub(super) struct WaitState {
     has_reported_rebalance: bool,
     /// Whether no broker was reachable at the last empty poll.
     is_disconnected: bool,
-    /// The connection errors of the current outage that already had a warning.
-    reported_errors: BTreeSet<String>,
 }
 
 impl WaitState {
@@ -45,7 +43,6 @@ impl WaitState {
             unassigned_since: now,
             has_reported_rebalance: false,
             is_disconnected: false,
-            reported_errors: BTreeSet::new(),
         }
     }
 
@@ -188,17 +185,12 @@ impl Reader<'_> {
     pub(super) fn report_unreachable(&self, plan: &Plan, waits: &mut WaitState) {
         let unreachable = self.consumer.unreachable();
         waits.is_disconnected = unreachable.is_some();
-        // A broker that comes back can fail for a new reason, such as its certificate, so report
-        // each distinct error.
-        if let Some(error) = unreachable
-            && !plan.has_end()
-        {
-            let is_new = waits.reported_errors.insert(error.to_string());
-            if is_new {
-                self.out.warn(format!("{error}; waiting for a broker"));
-            }
-        } else {
-            waits.reported_errors.clear();
+        let can_fetch = |tp: &TopicPartition| !self.consumer.waits_for_leader(tp);
+        match unreachable {
+            _ if plan.has_end() => (),
+            Some(error) => self.out.outage(&error, format!("{error}; waiting for a broker")),
+            None if plan.open().iter().any(can_fetch) => self.out.end_outage(),
+            None => (),
         }
     }
 

@@ -135,6 +135,18 @@ impl StallDetector {
         self.reported.extend(stalled.iter().cloned());
         stalled
     }
+
+    /// Makes the next two checks start over, so that leaders get time to return after an outage.
+    pub fn forget_suspects(&mut self) {
+        self.suspected.clear();
+    }
+
+    /// Returns the reported partitions among `open` that were not waiting at the last check. Their
+    /// next stall is reported again.
+    pub fn take_resumed(&mut self, open: &BTreeSet<TopicPartition>) -> Vec<TopicPartition> {
+        let has_resumed = |tp: &TopicPartition| open.contains(tp) && !self.suspected.contains(tp);
+        self.reported.extract_if(.., has_resumed).collect()
+    }
 }
 
 #[cfg(test)]
@@ -151,5 +163,10 @@ mod tests {
             let tps = |numbers: &[i32]| numbers.iter().copied().map(tp).collect::<BTreeSet<_>>();
             assert_eq!(stalls.update(tps(waiting)), tps(reported), "{waiting:?}");
         }
+        assert_eq!(stalls.take_resumed(&(0..4).map(tp).collect()), [tp(0)]);
+        stalls.update(BTreeSet::from([tp(0)]));
+        stalls.forget_suspects();
+        assert_eq!(stalls.update(BTreeSet::from([tp(0)])), BTreeSet::new());
+        assert_eq!(stalls.update(BTreeSet::from([tp(0)])), BTreeSet::from([tp(0)]));
     }
 }

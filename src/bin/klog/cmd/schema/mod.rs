@@ -91,6 +91,9 @@ struct FileArgs {
     /// other than the latest.
     #[arg(long, value_name = "NAME=SUBJECT", value_parser = parse_reference)]
     reference: Vec<(String, SubjectSelector)>,
+    /// Look for .proto imports in DIR (repeatable)
+    #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
+    proto_path: Vec<PathBuf>,
 }
 
 #[derive(clap::Args)]
@@ -606,7 +609,9 @@ fn load(args: &FileArgs, registry: &RegistryClient, parent: &str) -> anyhow::Res
             .version;
         references.push(Reference { name: name.clone(), subject: subject.clone(), version });
     }
-    Ok(SchemaFile::load(&args.file, args.schema_type, &references).map_err(Failure::from)?)
+    let FileArgs { file, schema_type, proto_path, .. } = args;
+    let loaded = SchemaFile::load_with_proto_path(file, *schema_type, &references, proto_path);
+    Ok(loaded.map_err(Failure::from)?)
 }
 
 fn parse_reference(text: &str) -> Result<(String, SubjectSelector), Failure> {

@@ -1,6 +1,5 @@
 //! Polls the share consumer and decides when the run ends.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -38,7 +37,6 @@ pub struct Queue<'a> {
     idle_since: Option<Instant>,
     next_lag_check: Instant,
     failing_since: Option<Instant>,
-    warnings: BTreeSet<String>,
 }
 
 impl<'a> Queue<'a> {
@@ -65,7 +63,6 @@ impl<'a> Queue<'a> {
             idle_since: None,
             next_lag_check: Instant::now(),
             failing_since: None,
-            warnings: BTreeSet::new(),
         }
     }
 
@@ -100,7 +97,12 @@ impl<'a> Queue<'a> {
         records_max: usize,
     ) -> Result<Option<ShareRecords>, ClientError> {
         match self.consumer.poll(records_max, POLL_TIMEOUT).await? {
-            Some(ShareEvent::Records(records)) => return Ok(Some(records)),
+            Some(ShareEvent::Records(records)) => {
+                if self.consumer.retriable_error().is_none() {
+                    self.out.end_outage();
+                }
+                return Ok(Some(records));
+            }
             Some(ShareEvent::Unconfirmed { tp, count, error }) => {
                 self.out.warn(format!(
                     "{} of {tp} may be delivered again: {error}",
@@ -162,7 +164,9 @@ impl<'a> Queue<'a> {
             None => {
                 self.is_finished = has_timed_out;
                 self.failing_since = None;
-                self.warnings.clear();
+                if idle_for.is_some() {
+                    self.out.end_outage();
+                }
                 Ok(())
             }
         }
@@ -202,10 +206,7 @@ impl<'a> Queue<'a> {
             return Err(error.into());
         }
         if failing_for >= WARN_AFTER {
-            let is_new = self.warnings.insert(error.to_string());
-            if is_new {
-                self.out.warn(format!("{error}; retrying"));
-            }
+            self.out.outage(&error, format!("{error}; retrying"));
         }
         Ok(())
     }
