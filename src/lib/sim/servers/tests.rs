@@ -20,7 +20,7 @@ const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
     (PlantedBug::HandoverMissed, Invariant::Containment, 174),
     (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 243),
     (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 75),
-    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 314),
+    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 86),
 ];
 /// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
 /// a seed plays out, but not its plan.
