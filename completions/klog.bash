@@ -22,6 +22,9 @@ _klog() {
             klog,bench)
                 cmd="klog__subcmd__bench"
                 ;;
+            klog,browse)
+                cmd="klog__subcmd__browse"
+                ;;
             klog,cluster)
                 cmd="klog__subcmd__cluster"
                 ;;
@@ -123,6 +126,9 @@ _klog() {
                 ;;
             klog__subcmd__cluster,heal)
                 cmd="klog__subcmd__cluster__subcmd__heal"
+                ;;
+            klog__subcmd__cluster,health)
+                cmd="klog__subcmd__cluster__subcmd__health"
                 ;;
             klog__subcmd__cluster,info)
                 cmd="klog__subcmd__cluster__subcmd__info"
@@ -416,7 +422,7 @@ _klog() {
 
     case "${cmd}" in
         klog)
-            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help --version serve produce consume topic group txn schema cluster top console config user quota acl mirror bench log profile completions links man"
+            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help --version serve produce consume browse topic group txn schema cluster top console config user quota acl mirror bench log profile completions links man"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1191,8 +1197,86 @@ _klog() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        klog__subcmd__browse)
+            opts="-p -s -b -X -F -q -v -h --partition --deserializer --registry --isolation --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --partition)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --deserializer)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -s)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --registry)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --isolation)
+                    COMPREPLY=($(compgen -W "committed uncommitted" -- "${cur}"))
+                    return 0
+                    ;;
+                --brokers)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --property)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --profile)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proxy)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --address-map)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-command)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         klog__subcmd__cluster)
-            opts="-b -X -F -q -v -h --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list info elect quorum unregister"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help up run status list logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1978,6 +2062,60 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --brokers)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --property)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --profile)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proxy)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --address-map)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-command)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klog__subcmd__cluster__subcmd__health)
+            opts="-b -X -F -q -v -h --allow-unknown --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
                 --brokers)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4134,7 +4272,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__consume)
-            opts="-t -r -p -g -j -o -c -e -s -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --offset --count --tail --last-per-key --backlog --order --exit --deserializer --registry --format --json-lines --output --jq --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --retries --dead-letter --max-dead-letters --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --deserializer --on-error --proto-path --registry --format --json-lines --output --jq --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4192,6 +4330,26 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --retries)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dead-letter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --max-dead-letters)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --batch)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --batch-wait)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --offset)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4225,6 +4383,18 @@ _klog() {
                     return 0
                     ;;
                 -s)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --on-error)
+                    COMPREPLY=($(compgen -W "fail skip raw" -- "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -5464,7 +5634,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -J -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --input --key-field --timestamp-field --header-field --value-schema --key-schema --decimal-mark --date-order --time-zone --registry --format --timestamp --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --input --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5567,6 +5737,14 @@ _klog() {
                     return 0
                     ;;
                 --key-schema)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6354,7 +6532,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__schema__subcmd__check)
-            opts="-b -X -F -q -v -h --type --reference --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-I -b -X -F -q -v -h --type --reference --proto-path --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6365,6 +6543,14 @@ _klog() {
                     return 0
                     ;;
                 --reference)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6652,7 +6838,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__schema__subcmd__register)
-            opts="-b -X -F -q -v -h --type --reference --normalize --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-I -b -X -F -q -v -h --type --reference --proto-path --normalize --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6663,6 +6849,14 @@ _klog() {
                     return 0
                     ;;
                 --reference)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -7470,7 +7664,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__copy)
-            opts="-p -r -c -o -s -b -X -F -q -v -h --partitions --replicas --config --no-records --append --txn --offset --grep --jq --deserializer --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-p -r -c -o -s -I -b -X -F -q -v -h --partitions --replicas --config --no-records --append --txn --offset --grep --jq --deserializer --on-error --proto-path --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7525,6 +7719,18 @@ _klog() {
                     return 0
                     ;;
                 -s)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --on-error)
+                    COMPREPLY=($(compgen -W "fail skip raw" -- "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -8018,7 +8224,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__redrive)
-            opts="-p -o -s -y -b -X -F -q -v -h --to --partitions --offset --grep --jq --deserializer --registry --again --overwrite --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-p -o -s -I -y -b -X -F -q -v -h --to --partitions --offset --grep --jq --deserializer --on-error --proto-path --registry --again --overwrite --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -8057,6 +8263,18 @@ _klog() {
                     return 0
                     ;;
                 -s)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --on-error)
+                    COMPREPLY=($(compgen -W "fail skip raw" -- "${cur}"))
+                    return 0
+                    ;;
+                --proto-path)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -I)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -9008,7 +9226,7 @@ else
     complete -F _klog -o bashdefault -o default klog
 fi
 
-# Complete topic, group, profile and cluster names.
+# Complete names, such as topics, and fixed values, such as config keys.
 _klog_live() {
     local program="${1##*/}" head="${COMP_LINE:0:COMP_POINT}" quote="" word piece names="" name
     local -a before line verb=()
@@ -9038,6 +9256,8 @@ _klog_live() {
             # Two of this form would share a beginning that leaves a quote open.
             [[ $name == \$\'* ]] || COMPREPLY+=("$name")
         done <<< "$names"
+        # The value follows a key without a space.
+        [[ ${COMPREPLY[0]-} == *= ]] && compopt -o nospace
         return 0
     fi
     local -a COMP_WORDS=(klog "${verb[@]}" "${COMP_WORDS[@]:1}")
@@ -9046,4 +9266,4 @@ _klog_live() {
     [[ $flag == = ]] && flag="${COMP_WORDS[COMP_CWORD - 2]}"
     _klog klog "$2" "$flag"
 }
-complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man

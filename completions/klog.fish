@@ -41,6 +41,7 @@ complete -c klog -n "__fish_klog_needs_command" -s V -l version -d 'Print versio
 complete -c klog -n "__fish_klog_needs_command" -f -a "serve" -d 'Run a broker'
 complete -c klog -n "__fish_klog_needs_command" -f -a "produce" -d 'Produce records from stdin or files'
 complete -c klog -n "__fish_klog_needs_command" -f -a "consume" -d 'Consume records and print them to stdout'
+complete -c klog -n "__fish_klog_needs_command" -f -a "browse" -d 'Look at, search and follow records in the terminal'
 complete -c klog -n "__fish_klog_needs_command" -f -a "topic" -d 'Create, inspect, alter and delete topics'
 complete -c klog -n "__fish_klog_needs_command" -f -a "group" -d 'Inspect consumer and share groups and manage their offsets'
 complete -c klog -n "__fish_klog_needs_command" -f -a "txn" -d 'Inspect and abort transactions'
@@ -116,6 +117,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp-field -d
 complete -c klog -n "__fish_klog_using_subcommand produce" -l header-field -d 'With --input, copy this field to a header (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l value-schema -d 'Encode values: FILE, SUBJECT[:VERSION] or id:N' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l key-schema -d 'Encode keys, like --value-schema' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l decimal-mark -d 'Decimal mark of CSV numbers: point or comma' -r -f -a "point\t''
 comma\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l date-order -d 'Order of CSV dates such as 2/3/2026: dmy or mdy' -r -f -a "dmy\t''
@@ -152,15 +154,24 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l protocol -d 'Group
 consumer\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l instance-id -d 'Join as a static member (group.instance.id)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l share -d 'Join this share group and acknowledge records' -r
-complete -c klog -n "__fish_klog_using_subcommand consume" -l exec -d 'With --share, run COMMAND for each record' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l exec -d 'With -g or --share, run COMMAND for each record' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s j -l jobs -d 'Run up to N commands at a time [default: 1]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l retry-delay -d 'Wait after a failed command [default: 200ms]' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l retries -d 'With -g, retry a command N times [default: 3]' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l dead-letter -d 'With -g, move records that keep failing to TOPIC' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l max-dead-letters -d 'Exit after N dead letters in a row [default: 10]' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l batch -d 'With -g, give each command up to N records' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l batch-wait -d 'Wait for a batch to fill [default: 200ms]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s c -l count -d 'Exit after N records' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l tail -d 'Start with the last N records across partitions' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l backlog -d 'Print what GROUP has not read yet, then exit' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l order -d '\'time\' merges partitions by timestamp' -r -f -a "time\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
+skip\t''
+raw\t''"
+complete -c klog -n "__fish_klog_using_subcommand consume" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s f -l format -d 'Print records with a format string' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l output -d 'Print text (default), json (same as -J) or csv' -r -f -a "text\t''
@@ -194,6 +205,23 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l no-headers -d 'Omi
 complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand browse" -s p -l partition -d 'Only this partition' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -s s -l deserializer -d 'Decode records: raw, hex, int64, … [default: auto]' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l isolation -d 'Isolation level [default: committed]' -r -f -a "committed\t''
+uncommitted\t''"
+complete -c klog -n "__fish_klog_using_subcommand browse" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand browse" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand browse" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand browse" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand browse" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -397,6 +425,10 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l jq -d 'Select the records for which EXPR is true' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s s -l deserializer -d 'Decode records for --grep and --jq' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
+skip\t''
+raw\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry for -s' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -418,6 +450,10 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l jq -d 'Select the records for which EXPR is true' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s s -l deserializer -d 'Decode records for --grep and --jq' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
+skip\t''
+raw\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l registry -d 'Schema registry for -s' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -775,6 +811,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 protobuf\t''
 json-schema\t''"
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l reference -d 'Reference a registered schema (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -793,6 +830,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 protobuf\t''
 json-schema\t''"
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l reference -d 'Reference a registered schema (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -857,47 +895,48 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "run" -d 'Run a command against a temporary cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "status" -d 'Show the state of each node in a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "resume" -d 'Resume paused nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "start" -d 'Start stopped nodes on their previous ports'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "restart" -d 'Restart nodes gracefully'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "partition" -d 'Create a network partition between two sets of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "fault" -d 'Inject errors, delays and disconnects into client requests'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "heal" -d 'Remove network faults and request faults'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "snapshot" -d 'Save and restore the data of a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "reset" -d 'Empty a local cluster and load its cluster file again'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "add" -d 'Add a node to a running cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "logs" -d 'Print the log output of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "trace" -d 'Stream the client requests to a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "down" -d 'Stop a local cluster and keep its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "rm" -d 'Delete a local cluster and all its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "list" -d 'List local clusters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "elect" -d 'Run a preferred or unclean leader election'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "quorum" -d 'Show any cluster\'s controller quorum, or change its voters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status kill pause resume stop start restart isolate partition delay corrupt fault heal snapshot reset add decommission logs trace issuer down rm list ls info elect quorum unregister" -f -a "unregister" -d 'Remove a retired broker from any cluster\'s metadata'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "run" -d 'Run a command against a temporary cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "status" -d 'Show the state of each node in a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "list" -d 'List local clusters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "logs" -d 'Print the log output of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "trace" -d 'Stream the client requests to a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "down" -d 'Stop a local cluster and keep its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "rm" -d 'Delete a local cluster and all its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "start" -d 'Start stopped nodes on their previous ports'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "restart" -d 'Restart nodes gracefully'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "add" -d 'Add a node to a running cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "snapshot" -d 'Save and restore the data of a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "reset" -d 'Empty a local cluster and load its cluster file again'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "resume" -d 'Resume paused nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "partition" -d 'Create a network partition between two sets of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "fault" -d 'Inject errors, delays and disconnects into client requests'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "heal" -d 'Remove network faults and request faults'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "health" -d 'Check any cluster for missing brokers and replicas'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "elect" -d 'Run a preferred or unclean leader election'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "quorum" -d 'Show any cluster\'s controller quorum, or change its voters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister" -f -a "unregister" -d 'Remove a retired broker from any cluster\'s metadata'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s n -l nodes -d 'Number of nodes [default: 3 for a new cluster]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l name -d 'Same as the NAME argument' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l data -d 'Parent of the nodes\' data directories' -r
@@ -965,46 +1004,97 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave client connections open'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l tail -d 'Print only the last LINES lines of each node' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Keep printing new lines'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l api -d 'Match this API, e.g. Produce' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s t -l topic -d 'Match this topic' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s p -l partition -d 'Match this partition' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s g -l group -d 'Match this group' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l txn-id -d 'Match this transactional id' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l client-id -d 'Match this client.id' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l node -d 'Match requests to this node' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Show what would be deleted'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -1045,6 +1135,108 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l port -d 'Port of the new node [default: auto]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Show the reassignments without making them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "save" -d 'Save records, offsets, schemas, users and configs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "restore" -d 'Replace all data with a snapshot'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "list" -d 'List the snapshots'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "delete" -d 'Delete a snapshot'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'How long to wait for consumers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l keep-topics -d 'Only delete records, so that clients can stay open'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave client connections open'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -1130,159 +1322,19 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "save" -d 'Save records, offsets, schemas, users and configs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "restore" -d 'Replace all data with a snapshot'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "list" -d 'List the snapshots'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "delete" -d 'Delete a snapshot'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'How long to wait for consumers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l keep-topics -d 'Only delete records, so that clients can stay open'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l port -d 'Port of the new node [default: auto]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Show the reassignments without making them'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l tail -d 'Print only the last LINES lines of each node' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Keep printing new lines'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l api -d 'Match this API, e.g. Produce' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s t -l topic -d 'Match this topic' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s p -l partition -d 'Match this partition' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s g -l group -d 'Match this group' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l txn-id -d 'Match this transactional id' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l client-id -d 'Match this client.id' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l node -d 'Match requests to this node' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Show what would be deleted'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l allow-unknown -d 'Exit with 0 if nothing is known to be unhealthy'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1961,7 +2013,7 @@ complete -c klog -n "__fish_klog_using_subcommand man" -s q -l quiet -d 'Print o
 complete -c klog -n "__fish_klog_using_subcommand man" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand man" -s h -l help -d 'Print help (see more with \'--help\')'
 
-# Complete topic, group, profile and cluster names.
+# Complete names, such as topics, and fixed values, such as config keys.
 function __klog_has_names
     set -l before (commandline -opc)
     set -l word (commandline -ct)
@@ -1969,7 +2021,7 @@ function __klog_has_names
     set -q __klog_names[1]
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
-complete -c klog -n __klog_has_names -l backlog -l group -l name -l profile -l share -l to -l topic -s g -s t -x -a '$__klog_names'
-for link in klog-serve klog-produce klog-consume klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
+for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end
