@@ -166,7 +166,9 @@ impl Replica {
     /// neither.
     pub(super) fn removal_deadline(&self, id: BrokerId) -> Option<Tick> {
         let follower = self.followers.get(&id)?;
-        let lags = (follower.end != Some(self.log_end)).then(|| {
+        // An isolated leader rejects fetches, so no follower can catch up.
+        let is_behind = follower.end != Some(self.log_end) && !self.is_isolated;
+        let lags = is_behind.then(|| {
             let since = follower.caught_up_at.unwrap_or(Tick::from_ms(0));
             since.plus_ms(self.rules.lag_ms_max.saturating_add(1))
         });

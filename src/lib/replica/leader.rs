@@ -153,6 +153,16 @@ impl Replica {
             && self.assignment.isr.iter().filter(|id| **id != self.me).all(is_silent)
     }
 
+    /// Gives each ISR member the whole of `replica.lag.time.max.ms` to catch up, as a new leader
+    /// does.
+    pub(super) fn restart_lag_timers(&mut self, now: Tick) {
+        for (id, follower) in &mut self.followers {
+            if self.assignment.isr.contains(id) {
+                follower.caught_up_at = Some(now);
+            }
+        }
+    }
+
     /// Updates the set of followers from the assignment. A new epoch resets their progress, and ISR
     /// members start as caught up.
     pub(super) fn update_followers(&mut self, now: Tick, new_epoch: bool) {

@@ -516,6 +516,9 @@ impl Replica {
             }
             Event::Died(id) => self.mark_dead(now, id),
             Event::CutOff(is_isolated) => {
+                if self.is_isolated && !is_isolated {
+                    self.restart_lag_timers(now);
+                }
                 self.is_isolated = is_isolated;
                 if self.may_be_replaced() {
                     self.pending_acks.complete_all(Outcome::LeaderChanged, out);

@@ -102,6 +102,7 @@ pub async fn watch(world: Arc<World>) {
         index: 0,
         followed_since: BTreeMap::new(),
         stalled: None,
+        without_controller_at: BTreeMap::new(),
     };
     loop {
         sleep(CHECK_INTERVAL).await;
@@ -123,6 +124,8 @@ struct Watcher {
     followed_since: BTreeMap<(BrokerId, TopicId, usize), (LeaderEpoch, Instant)>,
     /// Since when the node whose disk hangs has been the controller without applying an entry.
     stalled: Option<Instant>,
+    /// When each node was last isolated without knowing a controller to send heartbeats to.
+    without_controller_at: BTreeMap<BrokerId, Instant>,
 }
 
 impl Watcher {
@@ -192,6 +195,7 @@ impl Watcher {
     /// Checks each change of a partition since the last call. Its epochs must increase.
     fn check_partitions(&mut self) {
         self.track_epochs();
+        self.track_missing_controller();
         let Some(current) = self.world.nodes.most_current() else { return };
         let snapshot = current.metadata.watch().borrow().clone();
         if snapshot.index <= self.index {
@@ -258,6 +262,15 @@ impl Watcher {
         }
     }
 
+    fn track_missing_controller(&mut self) {
+        for machine in self.world.plan.nodes() {
+            let Some(node) = self.world.nodes.serving(machine) else { continue };
+            if node.quorum.is_cut_off() && node.quorum.roles.role().leader.is_none() {
+                self.without_controller_at.insert(node.id(), Instant::now());
+            }
+        }
+    }
+
     /// Returns whether nothing excuses a follower's lag. A leader serves fetches from the page
     /// cache, so its slow disk is no excuse.
     fn had_to_keep_up(&self, follower: BrokerId, leader: BrokerId, followed_for: Duration) -> bool {
@@ -265,7 +278,13 @@ impl Watcher {
         let window = timeouts.replica_lag + timeouts.broker_session + SETTLING_TIME;
         let worst = |id| self.world.disturbances.worst(machine_of(id), window);
         let is_active = self.image.broker(follower).is_some_and(Broker::is_active);
+        // Its session has expired, and it can be fenced and unfenced between two checks.
+        let may_have_been_fenced = self
+            .without_controller_at
+            .get(&follower)
+            .is_some_and(|at| at.elapsed() <= 2 * CHECK_INTERVAL);
         is_active
+            && !may_have_been_fenced
             && followed_for >= timeouts.replica_lag + SETTLING_TIME / 2
             && worst(follower).is_none()
             && worst(leader) < Some(Impact::HungDisk)
