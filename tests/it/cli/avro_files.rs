@@ -166,3 +166,16 @@ fn parquet_is_rejected_unless_the_input_is_read_byte_for_byte() {
         }
     }
 }
+
+#[test]
+fn invalid_utf8_is_replaced_only_for_display() {
+    let node = Node::start();
+    let file = container(SCHEMA, "null", &[(1, b"\x02\x02\x02\xff")]);
+    check_rejected(&node, &["t"], &file, "invalid UTF-8");
+
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("value");
+    std::fs::write(&path, file).unwrap();
+    ok(&node, &["produce", "whole", "--whole", path.to_str().unwrap()], b"");
+    check(&node, &["consume", "whole", "-e", "-s", "avro"], "{\"id\":1,\"note\":\"\u{fffd}\"}\n");
+}

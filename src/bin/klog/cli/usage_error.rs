@@ -42,10 +42,16 @@ pub fn handle(error: &clap::Error, parser: Command, command_name: &str) -> anyho
     Err(Failure::usage(message).hint(suggestion.unwrap_or(hint)).into())
 }
 
-/// Returns a hint that names the subcommand that was probably meant. clap compares only spellings.
+/// Returns a hint that names what was probably meant. clap compares only spellings.
 fn suggestion(error: &clap::Error, parser: &Command, command_name: &str) -> Option<String> {
     if error.kind() == ErrorKind::MissingRequiredArgument {
         return synonyms::for_missing_arguments(command_name);
+    }
+    let unknown_flag = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    if error.kind() == ErrorKind::UnknownArgument && unknown_flag.as_deref() == Some("--name") {
+        return Some(format!(
+            "to select a local cluster, set KLOG_CLUSTER=NAME; see '{command_name} --help'"
+        ));
     }
     let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
     let question =

@@ -220,9 +220,9 @@ fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
         ),
         (
             ErrorCode::SecurityDisabled,
-            "enable the authorizer with 'klog serve --set \
-             authorizer.class.name=StandardAuthorizer --set super.users=User:NAME'; without \
-             authentication, NAME is ANONYMOUS",
+            "set authorizer.class.name=StandardAuthorizer on the brokers, with 'klog cluster up \
+             --set' or 'klog serve --set'. Without --sasl, also set super.users=User:NAME, where \
+             NAME is ANONYMOUS if nobody authenticates",
         ),
         (
             ErrorCode::NotController,

@@ -5,7 +5,7 @@
 use std::io::{self, Cursor, ErrorKind, Read};
 
 use super::AvroSchema;
-use super::decode::decode_first;
+use super::decode::{InvalidUtf8, decode_first};
 use crate::schema::Origin;
 use crate::schema::error::excerpt;
 
@@ -30,6 +30,7 @@ pub struct ContainerReader<R> {
     header: Option<Header>,
     block: Block,
     records_count: u64,
+    invalid_utf8: InvalidUtf8,
     lines: Cursor<Vec<u8>>,
 }
 
@@ -69,6 +70,7 @@ impl<R: Read> ContainerReader<R> {
             header: None,
             block: Block::default(),
             records_count: 0,
+            invalid_utf8: InvalidUtf8::Reject,
             lines: Cursor::default(),
         }
     }
@@ -83,6 +85,7 @@ impl<R: Read> ContainerReader<R> {
                 let decoded = decode_first(
                     &header.schema,
                     &self.block.data[self.block.position..],
+                    self.invalid_utf8,
                     &mut line,
                 );
                 self.block.position +=
@@ -163,7 +166,8 @@ pub(crate) fn decode_container(bytes: &[u8]) -> Option<io::Result<Vec<u8>>> {
 }
 
 fn read_to_json(after_magic: &[u8]) -> io::Result<Vec<u8>> {
-    let mut reader = ContainerReader::new(after_magic);
+    let mut reader =
+        ContainerReader { invalid_utf8: InvalidUtf8::Replace, ..ContainerReader::new(after_magic) };
     let mut json = Vec::new();
     reader.by_ref().take(VALUE_JSON_BYTES_MAX as u64 + 1).read_to_end(&mut json)?;
     if json.len() > VALUE_JSON_BYTES_MAX {

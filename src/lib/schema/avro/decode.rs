@@ -13,12 +13,20 @@ use super::{
 use crate::schema::json::{close, lossy_text, write_scalar};
 use crate::schema::{Anomaly, AnomalyKind, DataError};
 
+/// What becomes of a string that is not UTF-8.
+#[derive(Clone, Copy)]
+pub(super) enum InvalidUtf8 {
+    /// The invalid bytes become U+FFFD. This is for showing a record, whose bytes stay stored.
+    Replace,
+    Reject,
+}
+
 pub(super) fn decode(
     schema: &AvroSchema,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<Anomaly>, DataError> {
-    let value_len = decode_first(schema, payload, out)?;
+    let value_len = decode_first(schema, payload, InvalidUtf8::Replace, out)?;
     if value_len == payload.len() {
         return Ok(None);
     }
@@ -33,10 +41,11 @@ pub(super) fn decode(
 pub(super) fn decode_first(
     schema: &AvroSchema,
     values: &[u8],
+    invalid_utf8: InvalidUtf8,
     out: &mut Vec<u8>,
 ) -> Result<usize, DataError> {
-    let mut decoder =
-        Decoder { schema, input: Input(values), limit: OutputLimit::new(values, out), out };
+    let limit = OutputLimit::new(values, out);
+    let mut decoder = Decoder { schema, input: Input(values), invalid_utf8, limit, out };
     decoder.value(schema.root, 0).map_err(|error| *error)?;
     Ok(values.len() - decoder.input.0.len())
 }
@@ -67,6 +76,7 @@ fn found(what: impl ToString) -> Failure {
 struct Decoder<'a> {
     schema: &'a AvroSchema,
     input: Input<'a>,
+    invalid_utf8: InvalidUtf8,
     out: &'a mut Vec<u8>,
     limit: OutputLimit,
 }
@@ -98,7 +108,7 @@ impl Decoder<'_> {
             Type::Long(temporal) => write_integer(input.long()?, *temporal, out),
             Type::Float => write_float(f32::from_le_bytes(input.array()?), out),
             Type::Double => write_float(f64::from_le_bytes(input.array()?), out),
-            Type::String => write_scalar(&*input.string()?, out),
+            Type::String => write_scalar(&*input.string(self.invalid_utf8)?, out),
             Type::Bytes(binary) => return write_binary(input.bytes()?, *binary, out),
             Type::Fixed(_, size, binary) => return write_binary(input.take(*size)?, *binary, out),
             Type::Enum(_, enumeration) => {
@@ -142,7 +152,7 @@ impl Decoder<'_> {
         self.out.push(b'{');
         let mut left = 0;
         while self.input.next_item(&mut left)? {
-            let key = self.input.string()?;
+            let key = self.input.string(self.invalid_utf8)?;
             write_scalar(&*key, self.out);
             self.out.push(b':');
             self.value(values, depth)
@@ -301,8 +311,11 @@ impl<'a> Input<'a> {
         self.take(len.try_into().map_err(|_| found(format_args!("length {len}")))?)
     }
 
-    fn string(&mut self) -> Result<Cow<'a, str>, Failure> {
-        Ok(lossy_text(self.bytes()?))
+    fn string(&mut self, invalid_utf8: InvalidUtf8) -> Result<Cow<'a, str>, Failure> {
+        match (lossy_text(self.bytes()?), invalid_utf8) {
+            (Cow::Owned(_), InvalidUtf8::Reject) => Err(found("invalid UTF-8")),
+            (text, _) => Ok(text),
+        }
     }
 
     fn choice<'t, T>(&mut self, choices: &'t [T]) -> Result<&'t T, Failure> {

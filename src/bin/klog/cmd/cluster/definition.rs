@@ -28,7 +28,8 @@ pub struct DefinitionArgs {
     tls: bool,
     /// Require SASL, with a generated user
     ///
-    /// One of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER.
+    /// One of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER. Every user may do everything,
+    /// unless you add --set authorizer.class.name=StandardAuthorizer.
     #[arg(long, value_name = "MECHANISM")]
     sasl: Option<String>,
     /// Add a listener that containers reach at HOST

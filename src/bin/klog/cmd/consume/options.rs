@@ -255,9 +255,13 @@ fn layout(args: &ConsumeArgs, json: bool) -> Result<Layout, Failure> {
     if let Some((flag, other)) =
         format.zip(json.or(csv).or(jq)).or(not_json.zip(json)).or(key.zip(jq))
     {
-        return Err(Failure::usage(format!(
-            "cannot use {flag} with {other}: both set the output format"
-        )));
+        let failure =
+            Failure::usage(format!("cannot use {flag} with {other}: both set the output format"));
+        return Err(if other == "--jq" {
+            failure.hint("select the output in the expression, as in --jq 'select(…) | .offset'")
+        } else {
+            failure
+        });
     }
 
     if let Some((flag, other)) =
