@@ -47,7 +47,10 @@ impl JqFilter {
             .hint("example: select(.value.total > 10) | {key, total: .value.total}")
         };
         let arena = Arena::default();
-        let modules = Loader::new(jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs()))
+        let corrections = load::parse(include_str!("jq/corrections.jq"), |parser| parser.defs())
+            .expect("the definitions are valid");
+        let standard = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
+        let modules = Loader::new(standard.chain(corrections))
             .load(&arena, File { code, path: () })
             .map_err(|errors| invalid(errors.first().and_then(|(_, error)| syntax_error(error))))?;
         let tojson: RunPtr<JustLut<Val>> =

@@ -1,3 +1,5 @@
+//! Checks that partial inputs change no result, and that the corrected filters agree with jq.
+
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
@@ -47,6 +49,35 @@ fn the_input_lacks_the_members_that_are_not_needed() {
     let value = br#"{"a": {"b": [1], "c": 2}, "d": 3}"#;
     let input = input::of_record(&record(None, Some(value)), Embed::Value, &demand);
     assert_eq!(input.expect("is JSON").to_string(), r#"{"offset":42,"value":{"a":{"b":[1]}}}"#);
+}
+
+/// The expected results are those of jq 1.6.
+#[test]
+fn corrected_filters_agree_with_jq() {
+    for (code, expected) in [
+        (r#"["a","b","c","d"] | del(.[0], .[1])"#, r#"["c","d"]"#),
+        (r#"["a","b","c","d"] | del(.[2, 3, 9])"#, r#"["a","b"]"#),
+        (r#"["a","b","c","d"] | del(.[-1], .[-2], .[3])"#, r#"["a","b"]"#),
+        (r#"["a","b","c","d"] | del(.[1:3], .[0])"#, r#"["d"]"#),
+        ("[1,5,2,7] | del(.[] | select(. > 2))", "[1,2]"),
+        ("[[1,2],[3,4]] | delpaths([[0,0],[1],[1,0]])", "[[2]]"),
+        (r#"{"b":1,"a":2,"c":3} | del(.b)"#, r#"{"a":2,"c":3}"#),
+        (r#"{"a":null,"b":{"c":1}} | del(.a.x, .z.x, .b.c)"#, r#"{"a":null,"b":{}}"#),
+        (r#"{"a":null} | del(.a)"#, "{}"),
+        (r#"{"a":1} | del(.)"#, "null"),
+        (r#"{"a":1} | try del(.a.b) catch "error""#, r#""error""#),
+        (r#"{"a":[{"x":1,"y":2}]} | del(..|.x?)"#, r#"{"a":[{"y":2}]}"#),
+        (r#"["a",null,1,true] | join(",")"#, r#""a,,1,true""#),
+        (r#"[] | join(",")"#, r#""""#),
+        (r#"["7", " 1.5 ", 2] | map(tonumber)"#, "[7,1.5,2]"),
+        (
+            r#"["", "1 234", "1x", "[1]", null] | map(try tonumber catch "error")"#,
+            r#"["error","error","error","error","error"]"#,
+        ),
+    ] {
+        let filter = JqFilter::parse(code).expect("the expression is valid");
+        assert_eq!(texts(filter.run_json(b"null")), Ok(vec![expected.to_owned()]), "{code}");
+    }
 }
 
 fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> {
