@@ -289,6 +289,7 @@ impl<'a> Decoder<'a> {
         depth: usize,
     ) -> Result<(), DataError> {
         self.out.push(b'{');
+        let mut members = Vec::with_capacity(occurrences.len());
         for at in occurrences {
             let all = self.scan(entry, at..at + 1)?;
             let start = self.out.len();
@@ -299,11 +300,14 @@ impl<'a> Decoder<'a> {
             }
             let key = start + 1..self.out.len() - 1;
             self.out.push(b':');
-            self.value(&entry.fields[1], self.find(&all, 1), depth)
-                .map_err(|error| error.in_field(&String::from_utf8_lossy(&self.out[key])))?;
+            self.value(&entry.fields[1], self.find(&all, 1), depth).map_err(|error| {
+                error.in_field(&String::from_utf8_lossy(&self.out[key.clone()]))
+            })?;
             self.out.push(b',');
+            members.push(MapMember { key, text: start..self.out.len() });
             self.stack.truncate(all.start);
         }
+        remove_replaced(members, self.out);
         close(b'}', self.out);
         Ok(())
     }
@@ -413,4 +417,30 @@ fn write_value(
         },
     }
     Ok(())
+}
+
+/// Where a member of a map is in the output.
+struct MapMember {
+    key: Span,
+    /// The key, the value and the comma after it.
+    text: Span,
+}
+
+/// Keeps only the last member with each key, as Protobuf does. The members end the output.
+fn remove_replaced(mut members: Vec<MapMember>, out: &mut Vec<u8>) {
+    let Some(first) = members.first() else { return };
+    let start = first.text.start;
+    let count = members.len();
+    let key = |member: &MapMember| &out[member.key.clone()];
+    members.reverse();
+    members.sort_by_key(key);
+    members.dedup_by(|one, other| key(one) == key(other));
+    if members.len() == count {
+        return;
+    }
+
+    members.sort_by_key(|member| member.text.start);
+    let kept: Vec<u8> = members.into_iter().flat_map(|member| &out[member.text]).copied().collect();
+    out.truncate(start);
+    out.extend_from_slice(&kept);
 }
