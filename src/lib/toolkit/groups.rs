@@ -164,8 +164,7 @@ impl GroupState {
             ));
         }
 
-        let held_back: u64 =
-            self.committed.iter().map(|(tp, at)| lags.held_back(tp, at.offset)).sum();
+        let held_back = self.held_back(lags);
         let excluded = match total {
             TotalLag { counted: None, .. } => return,
             TotalLag { uncounted: count @ 1.., .. } => {
@@ -174,16 +173,21 @@ impl GroupState {
             TotalLag { is_partial: true, .. } => {
                 "unavailable partitions without a committed offset".to_owned()
             }
-            TotalLag { counted: Some(0), .. } if held_back > 0 => {
-                format!(
-                    "{} that an open transaction holds back; see 'klog txn list'",
-                    count_of(held_back, "record")
-                )
-            }
+            TotalLag { counted: Some(0), .. } if held_back > 0 => describe_held_back(held_back),
             TotalLag { .. } => return,
         };
         reporter.warn(&format!("the lag of group '{name}' excludes {excluded}"));
     }
+
+    /// Counts the offsets that open transactions keep out of the lag.
+    pub(super) fn held_back(&self, lags: &LagSnapshot) -> u64 {
+        self.committed.iter().map(|(tp, at)| lags.held_back(tp, at.offset)).sum()
+    }
+}
+
+pub(super) fn describe_held_back(records_count: u64) -> String {
+    let records = count_of(records_count, "record");
+    format!("{records} that an open transaction holds back; see 'klog txn list'")
 }
 
 /// Fetches several groups concurrently, and returns them in the given order.

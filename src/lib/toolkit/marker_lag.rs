@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Reporter;
 use super::format::text::count_of;
-use super::groups::{GroupState, PartitionLag};
+use super::groups::{GroupState, PartitionLag, describe_held_back};
 use super::lag::LagSnapshot;
 use super::range_reader::Ranges;
 use super::wait::last_record;
@@ -53,10 +53,17 @@ pub async fn explain(
         if rows.is_empty() {
             continue;
         }
+        // Such a group is blocked, and has not caught up.
+        let held_back = group.held_back(lags);
+        if held_back > 0 {
+            let excluded = describe_held_back(held_back);
+            reporter.warn(&format!("the lag of group '{}' excludes {excluded}", group.info.group));
+            continue;
+        }
+
         let lag: i64 = rows.iter().filter_map(|row| row.lag).sum();
         let total = group.total_lag(lags);
-        let is_held_back = group.committed.iter().any(|(tp, at)| lags.held_back(tp, at.offset) > 0);
-        let scope = if total.counted == Some(lag) && !total.is_partial && !is_held_back {
+        let scope = if total.counted == Some(lag) && !total.is_partial {
             String::new()
         } else {
             format!(" in {}", name_partitions(&Vec::from_iter(rows.iter().map(|row| &row.tp))))

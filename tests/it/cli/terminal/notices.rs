@@ -4,6 +4,7 @@ use std::fs::File;
 use std::process::Command;
 
 use crate::support::cli::{self, ok};
+use crate::support::produce_process::{open_transaction, wait_for_exit};
 use crate::support::proxy::ProxiedNode;
 use crate::support::sandbox::Sandbox;
 use crate::support::terminal::Terminal;
@@ -98,6 +99,24 @@ fn lag_of_only_markers_is_explained() {
     ok(&node, &["produce", "t", "-p", "1"], b"b\n");
     let screen = screen_of("group describe g");
     assert!(!screen.contains("unread"), "{screen}");
+}
+
+#[test]
+fn marker_before_an_open_transaction_does_not_mean_caught_up() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "--txn", "x"], b"a\n");
+    until("the marker is written", TEST_TIMEOUT, || {
+        ok(&node, &["group", "reset", "g", "-t", "t", "--to", "1", "-y"], b"");
+        cli::text(&node, &["group", "list", "--json"]).contains("\"lag\":1,").then_some(())
+    });
+    let (producer, stdin) = open_transaction(&node, "t", "open");
+
+    let terminal = klog_then_echo(&node, "group describe g");
+    terminal.wait_for_text("exit 0");
+    let screen = terminal.history();
+    assert!(screen.contains("excludes 2 records") && !screen.contains("unread"), "{screen}");
+    drop(stdin);
+    assert_eq!(wait_for_exit(producer).0, Some(0));
 }
 
 /// The last line shows that all earlier output has reached the screen.
