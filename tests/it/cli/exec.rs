@@ -110,6 +110,16 @@ fn sigterm_waits_for_the_command_and_commits_it() {
 }
 
 #[test]
+fn run_fails_if_its_last_commit_is_rejected() {
+    let node = node_with_records(1, 1);
+    let mut member = Member::start(&node, HOLD, "-e");
+    assert_eq!(member.line().unwrap(), "1 started");
+    ok(&node, &["topic", "delete", "t", "-y"], b"");
+    member.release();
+    assert_eq!(member.wait(), (Some(1), vec!["ended".to_owned()]), "{}", member.stderr());
+}
+
+#[test]
 fn shutdown_kills_a_command_that_exceeds_the_poll_interval() {
     let node = node_with_records(1, 1);
     // With job control, bash moves the job to a process group of its own.

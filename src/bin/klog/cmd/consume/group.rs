@@ -255,10 +255,13 @@ impl Reader<'_> {
         }
 
         if self.records_count() > 0 && self.committer.has_uncommitted(&positions) {
-            self.out.warn(
-                "the final offset commit was rejected (no longer a group member, or the topic was \
-                 deleted); records may be redelivered",
-            );
+            let message = "the final offset commit was rejected (no longer a group member, or the \
+                           topic was deleted); records may be redelivered";
+            let runs_commands = self.finished_count.is_some();
+            if runs_commands {
+                return Err(Failure::failed("not_committed", message).into());
+            }
+            self.out.warn(message);
         } else if self.committer.take_evicted() {
             self.warn_evicted();
         }
