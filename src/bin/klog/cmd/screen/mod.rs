@@ -11,12 +11,15 @@ use std::time::Duration;
 use crossterm::event::{
     self, DisableBracketedPaste, EnableBracketedPaste, Event, KeyCode, KeyEventKind, KeyModifiers,
 };
-use crossterm::terminal::{self, EnterAlternateScreen, LeaveAlternateScreen};
-use crossterm::{cursor, execute};
+use crossterm::terminal::{
+    self, Clear, ClearType, DisableLineWrap, EnableLineWrap, EnterAlternateScreen,
+    LeaveAlternateScreen,
+};
+use crossterm::{cursor, execute, queue};
 use nix::sys::signal::Signal;
 use nix::sys::termios::{FlushArg, tcflush};
-use ratatui::backend::CrosstermBackend;
-use ratatui::buffer::Buffer;
+use ratatui::backend::{Backend, CrosstermBackend};
+use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::Rect;
 use ratatui::{Frame, Terminal};
 use tokio::signal::unix::{self, SignalKind};
@@ -75,16 +78,12 @@ impl Screen {
         Ok(Screen { terminal, events, shutdown, quit_signal, hangup_checks })
     }
 
-    /// Draws a frame, of which only the changed cells are written.
+    /// Draws a frame, of which only the changes are written.
     pub fn draw(&mut self, render: &mut dyn FnMut(&mut Frame<'_>)) -> io::Result<()> {
         if !terminal::is_raw_mode_enabled()? {
             return Err(io::Error::other("a background task failed"));
         }
-        self.terminal.0.draw(|frame| {
-            render(frame);
-            remove_emoji_selectors(frame.buffer_mut());
-        })?;
-        Ok(())
+        self.terminal.draw(render)
     }
 
     /// Waits for input. Ctrl-Z suspends the process, and Ctrl-L repaints. Cancel safe.
@@ -113,7 +112,11 @@ impl Screen {
 /// The terminal in raw mode on its alternate screen.
 ///
 /// ratatui's own destructor must not run: it panics if the terminal has been closed.
-struct RawTerminal(ManuallyDrop<Terminal<CrosstermBackend<BufWriter<Stdout>>>>);
+struct RawTerminal {
+    inner: ManuallyDrop<Terminal<CrosstermBackend<BufWriter<Stdout>>>>,
+    /// The previous frame.
+    shown: Buffer,
+}
 
 impl RawTerminal {
     fn open() -> io::Result<RawTerminal> {
@@ -123,7 +126,8 @@ impl RawTerminal {
             print_panic(panic);
         }));
         let backend = CrosstermBackend::new(BufWriter::with_capacity(FRAME_BYTES, io::stdout()));
-        let mut terminal = RawTerminal(ManuallyDrop::new(Terminal::new(backend)?));
+        let inner = ManuallyDrop::new(Terminal::new(backend)?);
+        let mut terminal = RawTerminal { inner, shown: Buffer::default() };
         terminal.enter()?;
         Ok(terminal)
     }
@@ -134,14 +138,45 @@ impl RawTerminal {
         execute!(io::stdout(), EnterAlternateScreen, cursor::Hide, EnableBracketedPaste)?;
         // Discard type-ahead for the same reason.
         let _ = tcflush(io::stdout(), FlushArg::TCIFLUSH);
+        execute!(io::stdout(), DisableLineWrap)?;
         self.clear()
+    }
+
+    /// Writes the difference to the previous frame.
+    ///
+    /// Terminals disagree on the width of text other than ASCII, so such text may cover any cell of
+    /// its row. A row that has it is therefore erased before it changes. Line wrap is off, so the
+    /// text cannot reach another row.
+    fn draw(&mut self, render: &mut dyn FnMut(&mut Frame<'_>)) -> io::Result<()> {
+        // This clears the screen if its size has changed.
+        self.inner.autoresize()?;
+        render(&mut self.inner.get_frame());
+        let buffer = self.inner.current_buffer_mut();
+        let frame = std::mem::replace(buffer, Buffer::empty(buffer.area));
+        if self.shown.area != frame.area {
+            self.shown = Buffer::empty(frame.area);
+        }
+
+        let backend = self.inner.backend_mut();
+        let width = usize::from(frame.area.width).max(1);
+        let rows = self.shown.content.chunks_mut(width).zip(frame.content.chunks(width));
+        for (y, (old, new)) in (0..frame.area.height).zip(rows) {
+            if old != new && !old.iter().chain(new).all(|cell| cell.symbol().is_ascii()) {
+                queue!(backend, cursor::MoveTo(0, y), Clear(ClearType::CurrentLine))?;
+                old.fill(Cell::EMPTY);
+            }
+        }
+        backend.draw(self.shown.diff(&frame).into_iter())?;
+        self.shown = frame;
+        Backend::flush(backend)
     }
 
     /// Makes the next frame write every cell. `Terminal::clear` would wait for the terminal to
     /// report its cursor.
     fn clear(&mut self) -> io::Result<()> {
-        let size = self.0.size()?;
-        self.0.resize(size.into())
+        self.shown.reset();
+        let size = self.inner.size()?;
+        self.inner.resize(size.into())
     }
 }
 
@@ -154,18 +189,14 @@ impl Drop for RawTerminal {
 fn restore() {
     // Errors mean that the terminal is gone, so there is nothing to restore.
     if terminal::is_raw_mode_enabled().unwrap_or(true) {
-        let _ = execute!(io::stdout(), DisableBracketedPaste, cursor::Show, LeaveAlternateScreen);
+        let _ = execute!(
+            io::stdout(),
+            EnableLineWrap,
+            DisableBracketedPaste,
+            cursor::Show,
+            LeaveAlternateScreen
+        );
         let _ = terminal::disable_raw_mode();
-    }
-}
-
-/// Terminals disagree on the width of a character with this selector, which would shift its row.
-fn remove_emoji_selectors(buffer: &mut Buffer) {
-    const SELECTOR: char = '\u{fe0f}';
-    for cell in &mut buffer.content {
-        if cell.symbol().len() > 1 && cell.symbol().contains(SELECTOR) {
-            cell.set_symbol(&cell.symbol().replace(SELECTOR, ""));
-        }
     }
 }
 
