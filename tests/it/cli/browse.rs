@@ -163,7 +163,7 @@ fn records_cannot_control_the_terminal() {
 
     let output = String::from_utf8(terminal.output()).unwrap();
     assert!(!output.contains("\x1b[31;5m"), "{output:?}");
-    let printed = Regex::new(r"\x1b\[[?\d;]*[HJhlm]").unwrap().replace_all(&output, "");
+    let printed = Regex::new(r"\x1b\[[?\d;]*[HJKhlm]").unwrap().replace_all(&output, "");
     // The last escape sequence may be incomplete.
     let printed = printed.rsplit_once("Incomplete").map_or(&*printed, |(before, _)| before);
     assert!(!printed.contains(|c: char| c.is_control() || c == '\u{202e}'), "{printed:?}");
@@ -347,6 +347,79 @@ fn unavailable_partition_is_named() {
     terminal.wait_for_text("Incomplete: 1 record");
 }
 
+/// The timeout is longer than the test's, so the list must not wait for the missing leader.
+#[test]
+fn following_picks_up_a_partition_that_was_offline() {
+    let sandbox = Sandbox::with_nodes(3);
+    sandbox.run("topic create t --assign 1,2").assert_success();
+    sandbox.produce("t -p 1", "earlier");
+    sandbox.produce("t -p 0", "kept");
+    sandbox.cluster("stop 2").assert_success();
+    let command = sandbox.command(&["browse", "t", "-Xdefault.api.timeout.ms=600000"]);
+    let mut terminal = Terminal::with_size(command, 80, 24);
+    terminal.wait_for_text("partition 1 are missing: no leader at the last attempt. r reloads");
+    terminal.press("f");
+    terminal.wait_for_text("Incomplete: 1 record loaded, waiting for new ones");
+
+    sandbox.cluster("start 2").assert_success();
+    sandbox.produce("t -p 1", "later");
+    terminal.wait_for_text("value  later");
+    terminal.wait_for_text("\n3 records loaded, waiting for new ones");
+    assert!(!terminal.text().contains("missing"), "{}", terminal.text());
+}
+
+#[test]
+fn following_resumes_after_an_outage() {
+    let proxy = ProxiedNode::start();
+    ok(&proxy.node, &["produce", "t"], b"old\n");
+    let mut terminal = browse(&proxy.address, &["t", "-Xdefault.api.timeout.ms=2000"]);
+    terminal.press("f");
+    terminal.wait_for_text("1 record loaded, waiting for new ones");
+    proxy.set_disconnected(true);
+    terminal.wait_for_text("Waiting for the cluster, and retrying: 1 record so far");
+    proxy.set_disconnected(false);
+    ok(&proxy.node, &["produce", "t"], b"new\n");
+    terminal.wait_for_text("value  new");
+    terminal.wait_for_text("\n\n2 records loaded, waiting for new ones");
+}
+
+#[test]
+fn records_that_load_above_the_visible_rows_are_counted() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], lines(1..=30).as_bytes());
+    let mut terminal = browse(node.address(), &["t"]);
+    terminal.wait_for_text("30 records in total");
+    ok(&node, &["produce", "t"], lines(31..=32).as_bytes());
+    // The two keys may be handled before or after the first poll.
+    terminal.press(&format!("ff{PAGE_DOWN}"));
+    terminal.wait_for_text("32 records in total");
+    terminal.wait_for_text(" newer above\n");
+}
+
+/// The test's terminal gives every code point a cell, so it disagrees with klog on each sequence.
+#[test]
+fn text_of_disputed_width_leaves_nothing_in_other_rows() {
+    let node = Node::start();
+    let emoji = "👨\u{200d}👩\u{200d}👧\u{200d}👦❤\u{fe0f}🇩🇪e\u{301}".repeat(20);
+    ok(&node, &["produce", "t", "-k", &emoji], emoji.as_bytes());
+    ok(&node, &["produce", "t"], lines(1..=30).as_bytes());
+    let mut terminal = browse(node.address(), &["t"]);
+    terminal.wait_for_text("31 records in total");
+    terminal.wait_for_text("value  30");
+    let before = terminal.text();
+    terminal.press("G");
+    terminal.wait_for_text("partition 0, offset 0,");
+    terminal.wait_for_text("👨");
+    terminal.press("g");
+    terminal.wait_for_text(&before);
+
+    // With line wrap, text that is wider than expected would continue in the next row.
+    let has_written = |text| String::from_utf8_lossy(&terminal.output()).contains(text);
+    assert!(has_written("\x1b[?7l"));
+    terminal.signal(Signal::SIGTERM);
+    until("line wrap is restored", TEST_TIMEOUT, || has_written("\x1b[?7h").then_some(()));
+}
+
 #[test]
 fn open_transaction_is_named() {
     let node = Node::start();
@@ -415,4 +488,6 @@ fn follows_new_records_until_the_selection_moves() {
     terminal.wait_for_text("FOLLOWING");
     recreate_topic(&node, "t", "other\n");
     terminal.wait_for_text("Incomplete: 252 records before the error");
+    terminal.press("r");
+    terminal.wait_for_text("1 record loaded, waiting for new ones");
 }

@@ -96,7 +96,12 @@ fn draw_list(frame: &mut Frame<'_>, area: Rect, list: &RecordList, zone: &TimeZo
     let records = Vec::from_iter(list.records.range(window.clone()));
     let time_format = time_format(&records, zone, area.width);
 
-    let mut rows = vec![["TIME", "PART", "OFFSET", "KEY", "VALUE"].map(Span::raw)];
+    // Records can load above the visible rows, and the top row must not pass for the newest.
+    let value_header = match window.start {
+        0 => "VALUE".to_owned(),
+        above => format!("VALUE  ↑ {above} newer above"),
+    };
+    let mut rows = vec![["TIME", "PART", "OFFSET", "KEY", &value_header].map(Span::raw)];
     let preview = |payload: &Payload| span(payload.preview());
     rows.extend(records.iter().map(|record| {
         [

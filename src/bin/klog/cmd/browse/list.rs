@@ -3,9 +3,12 @@
 //! Each end has a cursor. The list holds every match between the two cursors, so it never has a gap
 //! or a duplicate. Dropping a record moves the cursor of its end past it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
-use klog::console::browse::{Batch, Browser, Cursor, ReadEnd, Reader, Record, Request, Selection};
+use klog::console::browse::{
+    Batch, Browser, Cursor, ReadEnd, ReadError, Reader, Record, Request, Selection,
+};
 use klog::toolkit::format::offset_expr::OffsetExpr;
 
 use crate::cmd::screen::table::Scroll;
@@ -15,6 +18,8 @@ const RECORDS_MAX: usize = 1000;
 const PREFETCH_ROWS: usize = 10;
 /// A poll with this many offsets left is shown as a scan.
 const LONG_POLL_OFFSETS: i64 = 100_000;
+/// How long following waits after a retriable error.
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 pub struct RecordList {
     browser: Browser,
@@ -33,6 +38,8 @@ pub struct RecordList {
     pub older: Edge,
     /// Whether the newer end polls for records. The newest one is then selected.
     pub is_following: bool,
+    /// Whether an error has stopped following, so that a retry or a reload resumes it.
+    pub was_following: bool,
     /// Whether following is still behind the end of the topic: in its first poll, or a long one.
     is_catching_up: bool,
     /// The records of the current poll. They are added together, because the newest comes first.
@@ -53,6 +60,10 @@ pub struct Edge {
     pub unread_offsets: i64,
     /// Names the partitions that the last page left out.
     pub unavailable: Option<String>,
+    /// The partitions that it names.
+    missing: BTreeSet<i32>,
+    /// The retriable error after which following is trying again.
+    pub outage: Option<String>,
     pub warnings: Vec<String>,
 }
 
@@ -77,6 +88,7 @@ impl Edge {
     /// Stops any scan. The cursor stays after the last batch that was received.
     fn stop(&mut self, state: EdgeState) {
         self.reader = None;
+        self.outage = None;
         self.state = state;
     }
 
@@ -90,12 +102,13 @@ impl Edge {
     }
 
     fn request(&mut self, browser: &Browser, selection: &Selection, request: Request) {
-        let reader = self.reader.get_or_insert_with(|| Reader::start(browser, selection));
+        let delay = if self.outage.is_some() { RETRY_BACKOFF } else { Duration::ZERO };
+        let reader = self.reader.get_or_insert_with(|| Reader::start(browser, selection, delay));
         reader.request(request);
         self.state = EdgeState::Reading;
     }
 
-    async fn next(&mut self) -> Result<Batch, String> {
+    async fn next(&mut self) -> Result<Batch, ReadError> {
         match &mut self.reader {
             Some(reader) if self.state == EdgeState::Reading => reader.next().await,
             Some(_) | None => std::future::pending().await,
@@ -121,6 +134,7 @@ impl RecordList {
             newer,
             older: Edge::default(),
             is_following: false,
+            was_following: false,
             is_catching_up: false,
             polled: Vec::new(),
             is_held_back: false,
@@ -140,6 +154,7 @@ impl RecordList {
     }
 
     pub fn set_following(&mut self, is_following: bool) {
+        self.was_following = false;
         if is_following == self.is_following {
             return;
         }
@@ -150,6 +165,10 @@ impl RecordList {
         if is_following {
             self.selected = 0;
             self.is_at_origin = false;
+            // Following needs the cursor that the first batch brings.
+            if self.newer.cursor.is_none() {
+                self.resume();
+            }
         }
     }
 
@@ -170,8 +189,11 @@ impl RecordList {
         }
     }
 
-    /// Continues the scans that were cancelled or have failed.
+    /// Continues the scans that were cancelled or have failed, and following if it has failed.
     pub fn resume(&mut self) {
+        if self.was_following {
+            self.set_following(true);
+        }
         for edge in [&mut self.newer, &mut self.older] {
             if matches!(edge.state, EdgeState::Cancelled | EdgeState::Failed(_)) {
                 edge.state = EdgeState::Idle;
@@ -206,14 +228,27 @@ impl RecordList {
         };
         match result {
             Ok(batch) => self.apply(side, batch),
-            Err(message) => {
-                // Following needs the cursor that the first batch brings.
-                if side == Side::Newer || self.newer.cursor.is_none() {
-                    self.set_following(false);
-                }
-                self.edge(side).stop(EdgeState::Failed(message));
-            }
+            Err(error) => self.fail(side, error),
         }
+    }
+
+    fn fail(&mut self, side: Side, error: ReadError) {
+        if self.is_following && error.is_retriable {
+            if side == Side::Newer {
+                // The next poll reads these records again.
+                self.polled.clear();
+            }
+            let edge = self.edge(side);
+            edge.stop(EdgeState::Idle);
+            edge.outage = Some(error.message);
+            return;
+        }
+        // Following needs the cursor that the first batch brings.
+        if self.is_following && (side == Side::Newer || self.newer.cursor.is_none()) {
+            self.set_following(false);
+            self.was_following = true;
+        }
+        self.edge(side).stop(EdgeState::Failed(error.message));
     }
 
     fn edge(&mut self, side: Side) -> &mut Edge {
@@ -224,6 +259,14 @@ impl RecordList {
     }
 
     fn apply(&mut self, side: Side, mut batch: Batch) {
+        let is_poll = side == Side::Newer && self.is_following;
+        if is_poll && !self.older.missing.is_subset(&batch.offline) {
+            // A partition is back, and its records belong between the loaded ones.
+            *self = RecordList::new(&self.browser, self.selection.clone(), OffsetExpr::End);
+            self.set_following(true);
+            return;
+        }
+
         self.total_offsets = batch.total_offsets;
         if side == Side::Newer || self.newer.cursor.is_none() {
             self.is_held_back = batch.is_held_back;
@@ -231,12 +274,14 @@ impl RecordList {
         self.newer.cursor.get_or_insert_with(|| batch.origin.clone());
         let edge = self.edge(side);
         edge.unavailable = batch.unavailable.take();
+        edge.missing = std::mem::take(&mut batch.missing);
+        edge.outage = None;
         // A new reader does not know why its predecessor skipped records.
         if !batch.warnings.is_empty() {
             edge.warnings = std::mem::take(&mut batch.warnings);
         }
 
-        if side == Side::Newer && self.is_following {
+        if is_poll {
             self.apply_poll(batch);
         } else {
             self.apply_page(side, batch);

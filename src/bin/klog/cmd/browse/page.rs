@@ -228,7 +228,7 @@ impl TopicPage {
 
     /// Loads the list again from where it was opened, and keeps following.
     fn reload(&mut self, selection: Selection) {
-        let is_following = self.list.is_following;
+        let is_following = self.list.is_following || self.list.was_following;
         self.load(selection, if is_following { OffsetExpr::End } else { self.list.origin });
         self.list.set_following(is_following);
     }

@@ -20,6 +20,7 @@ pub fn notices(list: &RecordList) -> Vec<Notice> {
             all.push(Notice::Error(format!("Error: {message}")));
         }
     }
+    all.extend(outage(list).cloned().map(Notice::Warning));
     for edge in edges {
         all.extend(edge.unavailable.iter().chain(&edge.warnings).cloned().map(Notice::Warning));
     }
@@ -38,6 +39,11 @@ pub fn notices(list: &RecordList) -> Vec<Notice> {
         }
     }
     distinct
+}
+
+/// Returns the error that following is waiting out.
+fn outage(list: &RecordList) -> Option<&String> {
+    list.newer.outage.as_ref().or(list.older.outage.as_ref())
 }
 
 /// Explains a jump that has not found what it asked for.
@@ -78,6 +84,9 @@ pub fn summary(list: &RecordList) -> String {
     if states.iter().any(|state| matches!(state, EdgeState::Failed(_))) {
         return format!("Incomplete: {loaded} before the error. Space retries, r reloads");
     }
+    if outage(list).is_some() {
+        return format!("Waiting for the cluster, and retrying: {loaded} so far");
+    }
     if states.contains(&&EdgeState::Cancelled) {
         return format!("Cancelled at {}%: {loaded} so far. Space continues", percent(list));
     }
@@ -96,14 +105,22 @@ pub fn summary(list: &RecordList) -> String {
 
     let has_older = list.older.state != EdgeState::Exhausted;
     let has_newer = list.newer.state != EdgeState::Exhausted && !list.is_following;
-    match (has_newer, has_older) {
-        _ if list.is_following => format!("{loaded} loaded, waiting for new ones"),
-        (true, true) => format!("{loaded} loaded; scroll for newer and older ones"),
-        (true, false) => format!("{loaded} loaded; scroll up for newer ones"),
-        (false, true) => format!("{loaded} loaded; scroll down for older ones"),
-        (false, false) if may_lack_records(list) => format!("Incomplete: {loaded}; see above"),
-        (false, false) => format!("{loaded} in total"),
-    }
+    let next = match (has_newer, has_older) {
+        _ if list.is_following => ", waiting for new ones",
+        (true, true) => "; scroll for newer and older ones",
+        (true, false) => "; scroll up for newer ones",
+        (false, true) => "; scroll down for older ones",
+        (false, false) if may_lack_records(list) => {
+            return format!("Incomplete: {loaded}; see above");
+        }
+        (false, false) => return format!("{loaded} in total"),
+    };
+    let prefix = if lacks_partitions(list) { "Incomplete: " } else { "" };
+    format!("{prefix}{loaded} loaded{next}")
+}
+
+fn lacks_partitions(list: &RecordList) -> bool {
+    list.older.unavailable.is_some() || list.newer.unavailable.is_some()
 }
 
 /// Returns whether a finished scan has left records out. A record that cannot be decoded is listed,
@@ -111,9 +128,8 @@ pub fn summary(list: &RecordList) -> String {
 fn may_lack_records(list: &RecordList) -> bool {
     let is_search = list.selection.search != Search::All;
     list.is_held_back
-        || [&list.older, &list.newer]
-            .iter()
-            .any(|edge| edge.unavailable.is_some() || (is_search && !edge.warnings.is_empty()))
+        || lacks_partitions(list)
+        || (is_search && [&list.older, &list.newer].iter().any(|edge| !edge.warnings.is_empty()))
 }
 
 /// Returns the scanned share of the offsets. It stays below 100, because the scan has not ended.

@@ -20,7 +20,7 @@ use crate::registry::RegistryClient;
 use crate::toolkit::format::offset_expr::OffsetExpr;
 use crate::toolkit::format::time::format_time;
 use crate::types::TopicName;
-pub use reader::{Batch, Cursor, ReadEnd, Reader, Request};
+pub use reader::{Batch, Cursor, ReadEnd, ReadError, Reader, Request};
 pub use record::{Fragment, Payload, Record, Syntax};
 
 /// What a [`Browser`] connects to, and how it decodes records.

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::record::Record;
 use super::{Browser, Selection};
-use crate::client::{Client, Isolation};
+use crate::client::{Client, ClientError, Isolation, PartitionInfo};
 use crate::console::error::{PageError, Result};
 use crate::console::scan::decode::Decoder;
 use crate::console::scan::formats::Formats;
@@ -18,7 +19,7 @@ use crate::toolkit::backward_search::{Order, Page};
 use crate::toolkit::format::offset_expr::OffsetExpr;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::range_reader::Ranges;
-use crate::types::{CollectMap as _, TopicId};
+use crate::types::{CollectMap as _, TopicId, TopicPartition};
 
 /// The most records that one request returns.
 const PAGE_LEN: usize = 100;
@@ -27,6 +28,8 @@ const FIRST_ROUND_OFFSETS: usize = 1000;
 const WINDOW_LEN_MIN: usize = 8;
 /// The least time between two [`Request::Latest`].
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(400);
+/// How often a wait for offsets checks the cached metadata for a lost leader.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A reader lives until it is dropped.
 const NO_TIME_LIMIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
@@ -74,6 +77,10 @@ pub struct Batch {
     pub total_offsets: i64,
     /// Names the partitions that this page leaves out. A later page may reach them.
     pub unavailable: Option<String>,
+    /// The partitions that this page leaves out.
+    pub missing: BTreeSet<i32>,
+    /// Those of them that are unavailable now.
+    pub offline: BTreeSet<i32>,
     /// Whether an open transaction hides the newest records.
     pub is_held_back: bool,
     /// The errors in decoding and in the jq expression since the reader started.
@@ -91,9 +98,17 @@ pub enum ReadEnd {
     Exhausted,
 }
 
+/// Why a reader has stopped.
+pub struct ReadError {
+    pub message: String,
+    /// Whether a new reader may succeed once the cluster has recovered.
+    pub is_retriable: bool,
+}
+
 impl Reader {
-    /// Starts a reader. Must be called within a multi-threaded Tokio runtime.
-    pub fn start(browser: &Browser, selection: &Selection) -> Reader {
+    /// Starts a reader, which connects after `delay`. Must be called within a multi-threaded Tokio
+    /// runtime.
+    pub fn start(browser: &Browser, selection: &Selection, delay: Duration) -> Reader {
         let (requests, received) = mpsc::channel(1);
         let (results, batches) = mpsc::channel(2);
         let (sender, cancellation) = mpsc::channel(1);
@@ -101,6 +116,9 @@ impl Reader {
         let browser = browser.clone();
         let selection = selection.clone();
         tokio::task::spawn_blocking(move || {
+            if output.wait(tokio::time::sleep(delay)).is_err() {
+                return;
+            }
             if let Err(error) = serve(&browser, &selection, &output, received, &results) {
                 let _ = results.blocking_send(Err(error));
             }
@@ -114,12 +132,14 @@ impl Reader {
         let _ = self.requests.try_send(request);
     }
 
-    /// Returns the next batch, or the message of the error that stopped the reader. Cancel safe.
-    pub async fn next(&mut self) -> std::result::Result<Batch, String> {
-        match self.batches.recv().await {
-            Some(result) => result.map_err(|error| error.message),
-            None => Err("the scan stopped unexpectedly".to_owned()),
-        }
+    /// Returns the next batch, or the error that stopped the reader. Cancel safe.
+    pub async fn next(&mut self) -> std::result::Result<Batch, ReadError> {
+        let result = self.batches.recv().await;
+        let stopped = || Err(PageError::internal("the scan stopped unexpectedly"));
+        result.unwrap_or_else(stopped).map_err(|error| ReadError {
+            is_retriable: error.status == StatusCode::SERVICE_UNAVAILABLE,
+            message: error.message,
+        })
     }
 }
 
@@ -193,6 +213,8 @@ fn read_page(
             unread_offsets: page.unread_count(),
             total_offsets: plan.logs.values().map(|log| (log.end - log.start).get()).sum(),
             unavailable: plan.unavailable.clone(),
+            missing: &plan.offline | &plan.origin.excluded,
+            offline: plan.offline.clone(),
             is_held_back: plan.is_held_back,
             warnings: scanner.warnings().collect(),
             end,
@@ -216,6 +238,7 @@ struct Plan {
     /// The offsets in them that the page may cover.
     unread: BTreeMap<i32, Range<i64>>,
     unavailable: Option<String>,
+    offline: BTreeSet<i32>,
     is_held_back: bool,
 }
 
@@ -242,12 +265,15 @@ impl Plan {
         let missing = Vec::from_iter(failed.union(&origin.excluded).map(i32::to_string));
         let unavailable = (!missing.is_empty()).then(|| {
             let noun = if missing.len() == 1 { "partition" } else { "partitions" };
-            let cause = watermarks.failed.first().map(|(_, error)| error.to_string());
-            format!(
-                "Records of {noun} {} are missing: {}",
-                missing.join(", "),
-                cause.as_deref().unwrap_or("unavailable when the list was loaded")
-            )
+            // The message stays on the screen, so it must not describe the present.
+            let cause = match watermarks.failed.first() {
+                Some((_, ClientError::NoLeader { .. })) => {
+                    "no leader at the last attempt".to_owned()
+                }
+                Some((_, error)) => error.to_string(),
+                None => "unavailable when the list was loaded".to_owned(),
+            };
+            format!("Records of {noun} {} are missing: {cause}. r reloads", missing.join(", "))
         });
 
         let logs: Ranges = watermarks
@@ -277,7 +303,7 @@ impl Plan {
             Request::Newer(_) => Order::OldestFirst,
             Request::Before(_) | Request::Older(_) | Request::Latest(_) => Order::NewestFirst,
         };
-        Ok(Plan { order, origin, logs, unread, unavailable, is_held_back })
+        Ok(Plan { order, origin, logs, unread, unavailable, offline: failed, is_held_back })
     }
 }
 
@@ -286,8 +312,7 @@ impl Plan {
 async fn fetch_watermarks(client: &Client, selection: &Selection) -> Result<(Watermarks, bool)> {
     let selected = selection.partition.map(|index| BTreeSet::from([index]));
     let tps = offsets::list_partitions(client, selection.topic.as_str(), selected.as_ref()).await?;
-    let admin = client.admin();
-    let mut written = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?;
+    let mut written = fetch_from_leaders(client, tps.clone(), Isolation::ReadUncommitted).await?;
     if written.failed.len() == tps.len() {
         written = written.require_all()?;
     }
@@ -296,8 +321,41 @@ async fn fetch_watermarks(client: &Client, selection: &Selection) -> Result<(Wat
     }
 
     let available = Vec::from_iter(written.partitions().cloned());
-    let mut committed = Watermarks::fetch(&admin, &available, Isolation::ReadCommitted).await?;
+    let mut committed = fetch_from_leaders(client, available, Isolation::ReadCommitted).await?;
     committed.failed.append(&mut written.failed);
     let is_held_back = committed.holds_back(&written);
     Ok((committed, is_held_back))
+}
+
+/// Fetches watermarks. A partition fails as soon as it is known to have no leader, so that it does
+/// not delay the others.
+async fn fetch_from_leaders(
+    client: &Client,
+    mut tps: Vec<TopicPartition>,
+    isolation: Isolation,
+) -> Result<Watermarks> {
+    let admin = client.admin();
+    let is_leaderless = |tp: &TopicPartition| {
+        client.cluster().partition(tp).is_some_and(PartitionInfo::is_leaderless)
+    };
+    let mut failed = Vec::new();
+    loop {
+        for tp in tps.extract_if(.., |tp| is_leaderless(tp)) {
+            failed.push((tp.clone(), ClientError::NoLeader { tp }));
+        }
+        // The retries of the request refresh the metadata.
+        let leader_lost = async {
+            while !tps.iter().any(is_leaderless) {
+                tokio::time::sleep(LEADER_CHECK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            result = Watermarks::fetch(&admin, &tps, isolation) => {
+                let mut watermarks = result?;
+                watermarks.failed.append(&mut failed);
+                return Ok(watermarks);
+            }
+            () = leader_lost => {}
+        }
+    }
 }
