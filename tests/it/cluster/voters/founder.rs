@@ -135,7 +135,10 @@ async fn an_emptied_only_voter_refuses_at_every_start_until_it_has_the_metadata_
     fs::remove_dir_all(cluster.data(1)).unwrap();
     fs::create_dir(cluster.data(1)).unwrap();
     copy(&cluster.data(2).join("klog-quorum"), &cluster.data(1));
-    cluster.start(&[1, 2]);
+    // Node 2 has the only records, and must stay eligible although it is found dead.
+    cluster.start(&[1]);
+    cluster.await_log(1, "fenced broker 2");
+    cluster.start(&[2]);
     assert_one_cluster(&mut cluster, 2);
 }
 

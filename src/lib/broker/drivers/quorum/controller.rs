@@ -30,6 +30,7 @@ use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
 
 use super::driver::DriverCommand;
 use super::elections::contacts_of;
+use super::lifecycle::is_new_disk;
 use super::membership::next_member_change;
 use super::report::replica_limit;
 use super::roles::{Members, Role};
@@ -277,6 +278,7 @@ impl Term<'_> {
         let mut members_at = now;
         let mut members = self.controller.quorum.roles.members();
         self.leases.begin(now, &self.controller.metadata.image(), self.role.before);
+        self.fence_own_lost_replicas(requests).await;
 
         loop {
             let wake = self
@@ -334,6 +336,21 @@ impl Term<'_> {
             }
             // Time spent on commits must not count as a pause.
             now = self.now();
+        }
+    }
+
+    /// Fences this node's previous incarnation first, if the node has started with a new disk. If
+    /// a dead peer were fenced before it, the lost replica would become the last member of their
+    /// ISRs, and the peer's complete replica could no longer be elected.
+    async fn fence_own_lost_replicas(&mut self, requests: &mut RequestQueue) {
+        let Controller { metadata, quorum, dir, .. } = self.controller;
+        if quorum.life().is_some() || !is_new_disk(dir) {
+            return;
+        }
+        let mut batch = Vec::new();
+        self.fence_previous_incarnation(metadata.node_id(), quorum.incarnation(), &mut batch);
+        if !batch.is_empty() {
+            self.commit(batch, requests).await;
         }
     }
 

@@ -26,7 +26,7 @@ use crate::controller::{
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::{Log, Shutdown};
+use crate::log::{DataFolder, Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
@@ -367,16 +367,9 @@ impl Lifecycle {
                 LogCondition::Whole(BrokerEpoch::new(0).expect("not negative"))
             }
             Some(epoch) => LogCondition::Whole(epoch),
-            None if self.is_new_disk() => LogCondition::Gone,
+            None if is_new_disk(self.partitions.dir()) => LogCondition::Gone,
             None => LogCondition::Unsure,
         }
-    }
-
-    /// Returns whether the data directory has never been used. Having no partitions is not enough:
-    /// a power failure can lose new ones, and may leave the epoch file empty.
-    fn is_new_disk(&self) -> bool {
-        !self.partitions.dir().path().join(BROKER_EPOCH).exists()
-            && self.partitions.dir().partitions().is_ok_and(|found| found.is_empty())
     }
 
     /// Returns the broker epoch under which the logs were written, unless they may have lost
@@ -713,4 +706,10 @@ impl Lifecycle {
         // process exits.
         let _ = tokio::time::timeout(HANDOVER_TIMEOUT, leaving).await;
     }
+}
+
+/// Returns whether the data directory has never been used. Having no partitions is not enough: a
+/// power failure can lose new ones, and may leave the epoch file empty.
+pub(super) fn is_new_disk(dir: &DataFolder) -> bool {
+    !dir.path().join(BROKER_EPOCH).exists() && dir.partitions().is_ok_and(|found| found.is_empty())
 }
