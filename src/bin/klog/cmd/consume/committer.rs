@@ -46,7 +46,7 @@ struct InFlightCommit {
 /// How a commit error is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CommitFailure {
-    /// The offset no longer matters: the partition was reassigned or deleted.
+    /// The offset no longer matters: the partition was reassigned, or it or the group was deleted.
     Obsolete,
     /// The next commit may succeed.
     Retriable,
@@ -184,8 +184,14 @@ impl Committer {
         if failure == CommitFailure::Fatal {
             return Err(error);
         }
-        self.was_evicted |=
-            matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
+        self.was_evicted |= matches!(
+            error.code(),
+            Some(
+                ErrorCode::UnknownMemberId
+                    | ErrorCode::FencedMemberEpoch
+                    | ErrorCode::GroupIdNotFound
+            )
+        );
         self.out.debug(format!("offset commit failed: {error}"));
         if failure == CommitFailure::Retriable { Ok(Some(error)) } else { Ok(None) }
     }
@@ -205,6 +211,7 @@ impl CommitFailure {
             Some(
                 ErrorCode::IllegalGeneration
                 | ErrorCode::UnknownMemberId
+                | ErrorCode::GroupIdNotFound
                 | ErrorCode::FencedMemberEpoch
                 | ErrorCode::StaleMemberEpoch
                 | ErrorCode::UnknownTopicOrPartition
@@ -226,6 +233,7 @@ mod tests {
     fn commit_errors_are_classified() {
         for (code, expected) in [
             (ErrorCode::UnknownMemberId, CommitFailure::Obsolete),
+            (ErrorCode::GroupIdNotFound, CommitFailure::Obsolete),
             (ErrorCode::UnknownTopicOrPartition, CommitFailure::Obsolete),
             (ErrorCode::RebalanceInProgress, CommitFailure::Retriable),
             (ErrorCode::NotCoordinator, CommitFailure::Retriable),
