@@ -18,8 +18,9 @@ use crate::broker::telemetry::incidents::{self, Incident};
 use crate::broker::telemetry::notices::Notices;
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::{
-    Annotation, BrokerRef, ClusterImage, Command, ControllerError, Decision, DecisionContext,
-    InternalCommand, Leases, Record, Reply, decide, decide_with_contacts, first_records,
+    Annotation, BrokerRef, ClusterImage, Command, Contacts, ControllerError, Decision,
+    DecisionContext, InternalCommand, Leases, Record, Reply, decide, decide_with_contacts,
+    first_records,
 };
 use crate::host;
 #[cfg(test)]
@@ -278,7 +279,6 @@ impl Term<'_> {
         let mut members_at = now;
         let mut members = self.controller.quorum.roles.members();
         self.leases.begin(now, &self.controller.metadata.image(), self.role.before);
-        self.fence_own_lost_replicas(requests).await;
 
         loop {
             let wake = self
@@ -339,19 +339,16 @@ impl Term<'_> {
         }
     }
 
-    /// Fences this node's previous incarnation first, if the node has started with a new disk. If
-    /// a dead peer were fenced before it, the lost replica would become the last member of their
-    /// ISRs, and the peer's complete replica could no longer be elected.
-    async fn fence_own_lost_replicas(&mut self, requests: &mut RequestQueue) {
-        let Controller { metadata, quorum, dir, .. } = self.controller;
-        if quorum.life().is_some() || !is_new_disk(dir) {
-            return;
+    /// Returns what this node knows about the brokers' processes.
+    fn contacts(&self) -> Contacts {
+        let Controller { metadata, quorum, peers, dir, .. } = self.controller;
+        let mut contacts = contacts_of(metadata.node_id(), quorum.incarnation(), peers);
+        // Until a node with a new disk has registered, its lost replicas are in their ISRs. They
+        // must not displace a stopped peer, which has the only complete logs.
+        if quorum.life().is_none() && is_new_disk(dir) {
+            contacts.0.remove(&metadata.node_id());
         }
-        let mut batch = Vec::new();
-        self.fence_previous_incarnation(metadata.node_id(), quorum.incarnation(), &mut batch);
-        if !batch.is_empty() {
-            self.commit(batch, requests).await;
-        }
+        contacts
     }
 
     /// Returns the nodes that were unregistered. They are not expected to start, and they lose
@@ -508,8 +505,7 @@ impl Term<'_> {
             records.push(record);
         }
 
-        let contacts =
-            contacts_of(me, self.controller.quorum.incarnation(), &self.controller.peers);
+        let contacts = self.contacts();
         for pending in batch {
             let mut new_id = random_id;
             let coming_count = awaited.iter().filter(|id| image.broker(**id).is_none()).count();
