@@ -43,6 +43,7 @@ def searches(binaries: dict[str, str], address: str, event_id: str) -> dict[str,
         consume = shlex.join([binary, "consume", TOPIC, "-e", "-q", "-b", address])
         commands[f"--grep{suffix}"] = f"{consume} --grep v:{event_id}"
         commands[f"--jq{suffix}"] = f"""{consume} --jq 'select(.value.event_id == "{event_id}")'"""
+        commands[f"--jq startswith{suffix}"] = f"""{consume} --jq 'select(.value.event_id | startswith("{event_id}"))'"""
         if not suffix and shutil.which("jq"):
             commands["consume | jq"] = f"""{consume} | jq -c 'select(.event_id == "{event_id}")'"""
     return commands
@@ -66,7 +67,7 @@ def main() -> None:
 
     medians = {label: statistics.median(seconds[label] for seconds in rounds) for label in commands}
     for label, seconds in medians.items():
-        print(f"{label:<20}{seconds:6.2f} CPU s{seconds / medians['--grep']:7.1f} times that of --grep")
+        print(f"{label:<26}{seconds:6.2f} CPU s{seconds / medians['--grep']:7.1f} times that of --grep")
 
 
 if __name__ == "__main__":

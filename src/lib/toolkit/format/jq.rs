@@ -1,6 +1,7 @@
 //! Filters and projects records with a jq expression.
 
 mod demand;
+mod equality;
 mod input;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ use jaq_core::{Compiler, Ctx, Filter, RunPtr, Vars, native};
 use jaq_json::{Num, Rc, Val};
 
 use self::demand::Demand;
+use self::equality::Equality;
 use super::jsonl::Embed;
 use super::record::RecordView;
 use crate::toolkit::ToolError;
@@ -30,6 +32,7 @@ pub struct JqFilter {
     needed_to_decide: Demand,
     /// The part of the input that the results depend on.
     needed_for_results: Demand,
+    equality: Option<Equality>,
 }
 
 /// One output of an expression.
@@ -71,10 +74,12 @@ impl JqFilter {
                 error
             }
         })?;
+        let term = load::parse(code, |parser| parser.term());
         Ok(JqFilter {
             filter,
             needed_to_decide: Demand::of_expression(code, &Demand::TYPE_ONLY),
             needed_for_results: Demand::of_expression(code, &Demand::Whole),
+            equality: term.as_ref().and_then(Equality::of_expression),
         })
     }
 
@@ -94,11 +99,15 @@ impl JqFilter {
         &self,
         build_input: &dyn Fn(&Demand) -> Result<Val, String>,
     ) -> Result<Vec<JqResult>, String> {
-        if self.needed_to_decide != self.needed_for_results {
-            let input = build_input(&self.needed_to_decide)?;
-            if !self.has_result_or_error(input) {
-                return Ok(Vec::new());
-            }
+        let input = build_input(&self.needed_to_decide)?;
+        if self.equality.as_ref().is_some_and(|equality| equality.is_false_for(&input)) {
+            return Ok(Vec::new());
+        }
+        if self.needed_to_decide == self.needed_for_results {
+            return self.evaluate(input);
+        }
+        if !self.has_result_or_error(input) {
+            return Ok(Vec::new());
         }
         let input = build_input(&self.needed_for_results)?;
         self.evaluate(input)

@@ -9,7 +9,7 @@ use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{BinaryOp, Pattern};
 use jaq_core::path::{Part, Path};
 
-type Term<'a> = jaq_core::load::parse::Term<&'a str>;
+pub(super) type Term<'a> = jaq_core::load::parse::Term<&'a str>;
 
 /// The part of a JSON value that is needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -137,12 +137,17 @@ fn of_path(base: &Term<'_>, path: &Path<Term<'_>>, output: &Demand) -> Demand {
 
 /// Returns what is needed of a value, if `output` is needed of its member at `index`.
 fn of_index(index: &Term<'_>, output: Demand) -> Demand {
-    if let Term::Str(None, parts) = index
-        && let [StrPart::Str(name)] = parts.as_slice()
-    {
-        return Demand::member(name, output);
+    match literal_text(index) {
+        Some(name) => Demand::member(name, output),
+        None => Demand::Whole,
     }
-    Demand::Whole
+}
+
+/// Returns the text of a string that has neither escapes nor interpolation.
+pub(super) fn literal_text<'a>(term: &Term<'a>) -> Option<&'a str> {
+    let Term::Str(None, parts) = term else { return None };
+    let [StrPart::Str(text)] = parts.as_slice() else { return None };
+    Some(text)
 }
 
 fn of_operation(

@@ -177,6 +177,10 @@ fn expression() -> impl Strategy<Value = String> {
         "select(.key | X) | .value.a",
         "[.offset, .headers, (.value | X)]",
         ".value_b64, .key_b64",
+        "select(.value.a == 1)",
+        "select(.value.a.b == \"a\") | .value | X",
+        "select(.value.b? == 0 and (.value | X))",
+        "select(.key == \"a\" or (.value | X))",
         "has(\"value\"), has(\"value_b64\")",
     ];
     (select(ROOTS), term).prop_map(|(root, term)| root.replace('X', &format!("({term})")))
