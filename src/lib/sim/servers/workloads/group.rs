@@ -11,16 +11,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::client::{
     Assignor, Client, ClientError, CommittedOffset, Consumer, Event, Fetched, GROUPS_TOPIC,
-    InternalRecord, OffsetReset,
+    InternalRecord, Isolation, OffsetReset, Position,
 };
 use crate::sim::report::Invariant;
 use crate::sim::servers::plan::{chance, choose, millis, number};
 use crate::sim::servers::world::{Phase, RETRY_BACKOFF, World, connect, lock, retry};
 use crate::types::{Offset, PartitionIndex};
 
-use super::{
-    EVENTS, POLL_TIMEOUT, consumer_from_start, keys_of, on_own_machine, partitions_of, topic_name,
-};
+use super::{EVENTS, POLL_TIMEOUT, keys_of, on_own_machine, partitions_of, topic_name};
 
 const GROUP: &str = "readers";
 
@@ -169,7 +167,10 @@ async fn wait_until_caught_up(world: &World, client: &Client, history: &Mutex<Hi
 /// Returns the group's commits in the order of the coordinator's log.
 async fn read_commits(client: &Client) -> Result<Vec<(PartitionIndex, Offset)>, ClientError> {
     let partitions = partitions_of(GROUPS_TOPIC, 2);
-    let mut consumer = consumer_from_start(client, &partitions).await?;
+    // Another group's open transaction must not hide the commits after it.
+    let mut consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
+    let positions: Vec<_> = partitions.iter().map(|tp| (tp.clone(), Position::Earliest)).collect();
+    consumer.assign(&positions).await?;
     let ends = consumer.end_offsets(&partitions).await?;
     let mut commits = Vec::new();
     while ends.iter().any(|(tp, end)| consumer.position(tp) < Some(*end)) {
