@@ -499,6 +499,16 @@ impl Fetch {
         if let Err(PartitionReadError::Read(ReadError::Io(error))) = &read {
             self.cx.node.partitions.report_read_error(partition, error);
         }
+        // A leader whose metadata is behind may have been replaced by one with a longer log. The
+        // consumer must retry, and not reset its position.
+        if let Err(PartitionReadError::Read(ReadError::OutOfRange { from, end, .. })) = &read
+            && from > end
+            && self.reader == Reader::Consumer
+            && !self.cx.node.controller_client.is_up_to_date()
+        {
+            let epoch = params.epoch.unwrap_or(LeaderEpoch::ZERO);
+            return Err(ReplicaError::NotLeader { leader: None, epoch }.into());
+        }
         if let Err(PartitionReadError::Read(ReadError::OnDisk(missing))) = &read {
             if attempt.bytes_len + attempt.on_disk_len > self.bytes_max / 2
                 || attempt.on_disk.len() >= LOADED_PARTITIONS_MAX

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::host::simulated::Machine;
 use crate::sim::servers::nodes::Shutdown;
@@ -16,10 +16,10 @@ use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
-    Attempts, MARGIN, PATIENCE, SESSION, TOPIC, assert_within, leader_known_to, node,
-    short_session, until, wait_for_log,
+    Attempts, MARGIN, PATIENCE, SESSION, TOPIC, assert_within, create_known_topic, leader_known_to,
+    node, short_session, until, wait_for_log,
 };
-use super::{check, controller_and_others};
+use super::{check, controller_and_others, create_topic};
 
 #[test]
 fn controller_with_a_hung_disk_does_not_take_other_nodes_down() {
@@ -74,6 +74,28 @@ fn node_with_a_hung_disk_is_fenced_while_another_is_dead() {
         create_through(&world, &client, &[controller, hung]).await;
         // The node sends heartbeats until it has noticed the stall.
         wait_for_brokers(&client, &[controller], 2 * SESSION + MARGIN).await;
+    });
+}
+
+/// The entries that it lacks may name a new leader, whose log has the offset.
+#[test]
+fn leader_with_unapplied_metadata_reports_no_offset_as_past_the_end() {
+    check(short_session, |world| async move {
+        start(&world).await;
+        let (controller, others) = controller_and_others(&world);
+        let leader = others[0];
+        create_known_topic(&world, &[leader, controller]).await;
+        let client = RawClient::connect(leader).await;
+        let error_past_the_end =
+            async || ErrorCode::from(client.fetch(5, Duration::ZERO).await.error_code);
+        sleep(MARGIN).await;
+        assert_eq!(error_past_the_end().await, ErrorCode::OffsetOutOfRange);
+
+        leader.change(|state| state.is_disk_hung = true);
+        create_topic(&world, "new", &[&[controller, leader]]).await;
+        sleep(MARGIN).await;
+        assert!(!node(&world, leader).quorum.is_cut_off());
+        assert_eq!(error_past_the_end().await, ErrorCode::NotLeaderOrFollower);
     });
 }
 
