@@ -47,7 +47,7 @@ pub struct TopicPage {
     pub search_mode: SearchMode,
     pub search_text: String,
     pub zone: TimeZone,
-    /// What q does.
+    /// Whether the key `q` returns to the previous screen or quits.
     pub on_q: Exit,
 }
 
@@ -59,7 +59,7 @@ pub enum Exit {
     Quit,
 }
 
-/// What takes the keys.
+/// The view that receives key presses.
 pub enum Mode {
     List,
     /// The selected record fills the screen.
@@ -226,7 +226,7 @@ impl TopicPage {
         self.reload(Selection { search, ..self.list.selection.clone() });
     }
 
-    /// Loads the list again from where it was opened, and keeps following.
+    /// Reloads the list from its starting position. Follow mode stays on.
     fn reload(&mut self, selection: Selection) {
         let is_following = self.list.is_following || self.list.was_following;
         self.load(selection, if is_following { OffsetExpr::End } else { self.list.origin });

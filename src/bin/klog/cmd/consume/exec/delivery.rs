@@ -28,7 +28,7 @@ pub struct Delivery {
     delay: (Instant, Duration),
 }
 
-/// What a delivery does next.
+/// The next action for a delivery: run the command, or give up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Run,
@@ -36,7 +36,7 @@ pub enum Step {
     GiveUp(ExitStatus),
 }
 
-/// What follows a failed command.
+/// The action after a failed command. `Split` retries a batch record by record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AfterFailure {
     Retry(Duration),
