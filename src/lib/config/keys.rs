@@ -132,8 +132,8 @@ pub static KEYS: &[Key] = table! {
          before a deleted segment's files are removed, in milliseconds. Ignored. klog removes \
          files immediately, and reads in progress still complete."
     Topic "flush.messages" Long = NEVER, FROM_1, live < "log.flush.interval.messages"; "Number of \
-         records after which the log is fsynced. The default relies on replication and the \
-         operating system's writeback."
+         records after which the log's own files are fsynced before the response, whatever acks \
+         and write.caching are."
     Topic "flush.ms" Long = NEVER, FROM_0, live < "log.flush.interval.ms" < "log.flush.scheduler.interval.ms"; "Maximum time before an appended record is fsynced, in milliseconds."
     Topic "follower.replication.throttled.replicas" List = "", Rule::Throttled, live; "Followers \
          that follower.replication.throttled.rate limits until they join the ISR: \
@@ -185,6 +185,9 @@ pub static KEYS: &[Key] = table! {
     Topic "unclean.leader.election.enable" Boolean = "false", ANY, live < "unclean.leader.election.enable"; "Whether \
          a replica outside the ISR may become leader as a last resort. Acknowledged records can \
          be lost."
+    Topic "write.caching" Boolean = "false", ANY, live < "log.write.caching"; "Whether records are \
+         committed before they are on disk, as in Apache Kafka. A power loss of all replicas can \
+         then lose acknowledged records. Apache Kafka has no such config."
     Broker "advertised.host.name" Text = null, ANY, fixed; "Host advertised for the first listener if advertised.listeners is not set. From Kafka 2."
     Broker "advertised.listeners" List = null, ANY, fixed; "Address advertised to clients for \
          each listener. If unset, a standalone broker advertises the address that each client \
@@ -364,6 +367,8 @@ pub static KEYS: &[Key] = table! {
     Broker "log.segment.bytes" Int = "1073741824", Rule::AtLeast(1 << 20), live; "Default for the topic config segment.bytes."
     Broker "log.segment.delete.delay.ms" Long = "60000", FROM_0, live; "Default for the topic \
          config file.delete.delay.ms. Ignored. klog removes files immediately."
+    Broker "log.write.caching" Boolean = "false", ANY, live; "Default for the topic config \
+         write.caching. Apache Kafka has no such config."
     Broker "max.connection.creation.rate" Int = "2147483647", FROM_1, live; "Maximum number of new connections per second. Further connections are delayed."
     Broker "max.connections" Int = "2147483647", FROM_1, live; "Maximum number of client connections."
     Broker "max.connections.per.ip" Int = "2147483647", FROM_0, live; "Maximum number of connections from one IP address."

@@ -87,6 +87,8 @@ pub struct TopicConfig {
     /// `unclean.leader.election.enable`: whether an out-of-sync replica may be elected
     /// automatically.
     pub elects_uncleanly: bool,
+    /// `write.caching`: whether records may be committed before they are on disk.
+    pub write_caching: bool,
     /// How batches are stored.
     pub compression: Compression,
     /// How long tombstones are kept.
@@ -157,6 +159,7 @@ impl TopicConfig {
             delete: policies.iter().any(|policy| policy == "delete"),
             compact: policies.iter().any(|policy| policy == "compact"),
             elects_uncleanly: value("unclean.leader.election.enable") == Some(Value::Boolean(true)),
+            write_caching: value("write.caching") == Some(Value::Boolean(true)),
             compression: match text("compression.type").as_str() {
                 "uncompressed" => Compression::None,
                 "gzip" => Compression::Gzip {

@@ -16,7 +16,7 @@ pub mod thread;
 
 pub use clock::{Instant, system_time, to_deadline, to_instant};
 pub(crate) use task::select;
-pub use task::{JoinSet, cores_count, long_computation, spawn, spawn_blocking};
+pub use task::{JoinSet, cores_count, has_spare_worker, long_computation, spawn, spawn_blocking};
 
 /// Returns whether the caller is simulated. It then has all memory and descriptors that it wants,
 /// and all files are in the page cache, whatever the real machine has.

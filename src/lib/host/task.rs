@@ -68,3 +68,8 @@ pub fn cores_count() -> usize {
     }
     std::thread::available_parallelism().map_or(1, usize::from)
 }
+
+/// Returns whether a task may block for a moment, because another thread runs the other tasks.
+pub fn has_spare_worker() -> bool {
+    tokio::runtime::Handle::current().metrics().num_workers() > 1
+}

@@ -13,6 +13,7 @@ mod epochs;
 mod error;
 mod file_op;
 mod integrity;
+mod journal;
 mod maintenance;
 mod producers;
 mod read;
@@ -49,6 +50,9 @@ pub(crate) use integrity::manifest::MANIFEST;
 pub(crate) use integrity::refetch::{PeerRead, RepairSource};
 pub(crate) use integrity::repair::RepairError;
 pub(crate) use integrity::scrub::ScrubJob;
+pub(crate) use journal::{
+    CheckpointReason, Journal, JournalError, JournalFrame, SyncPlan, SyncPoint,
+};
 pub use maintenance::flush::{FlushJob, FlushResult};
 pub use maintenance::housekeeping::Housekeeping;
 pub use maintenance::removal::{Removal, set_stray_aside};
@@ -159,6 +163,9 @@ pub struct Log {
     last_flush: WallMs,
     /// The state at the last full flush.
     synced_state: Option<maintenance::flush::FlushState>,
+    sync: journal::SyncState,
+    /// See [`Log::has_journaled_file`].
+    has_journaled_file: bool,
     /// Bytes appended since the last producer snapshot.
     bytes_since_snapshot: u64,
     integrity: integrity::health::Integrity,

@@ -112,12 +112,16 @@ impl<O: Observer> Driver<O> {
 
         let needs_flush = log.flush_due(now);
         // A poisoned log still recognizes a duplicate, but can no longer make it durable.
-        if needs_flush && log.is_poisoned() {
+        let is_unsynced = || log.synced_limit().is_some_and(|synced| synced <= appended.last);
+        if log.is_poisoned() && (needs_flush || is_unsynced()) {
             return Err(AppendError::Poisoned.into());
         }
 
         if !appended.duplicate {
             let end = log.end();
+            if params.acks != Acks::All {
+                self.acknowledged_end = end;
+            }
             self.deferred.followers = true;
             #[cfg(test)]
             if log.has_buffered() && super::planted::DriverBug::BufferedWakeupLost.is_planted() {

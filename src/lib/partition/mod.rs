@@ -10,6 +10,7 @@
 //! | consumers read only below the high watermark or the last stable offset | `read.rs` |
 //! | a follower truncates exactly what its leader does not have | `follower.rs` |
 //! | no replica keeps a record whose tombstone or marker it can no longer fetch | `compaction.rs` |
+//! | a record is committed only once it is on the leader's disk | `sync.rs` |
 //! | only the leader applies retention | `maintenance.rs` |
 //! | a replica acts on the leader and ISR that the controller committed | `metadata.rs` |
 
@@ -23,6 +24,7 @@ mod metadata;
 pub(crate) mod planted;
 mod read;
 mod repair;
+mod sync;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -115,6 +117,8 @@ pub(crate) struct Driver<O> {
     /// The leader epoch and first offset of the last copy of truncated records. A truncation that
     /// fails is retried without another copy.
     copied_tail: Option<(LeaderEpoch, Offset)>,
+    /// The end of the last batch that was appended with `acks=0` or `acks=1`.
+    acknowledged_end: Offset,
     /// Scratch space of [`Driver::step`], kept to avoid an allocation per event.
     effects: Vec<Effect>,
     deferred: DeferredWakeups,
@@ -138,6 +142,7 @@ impl<O: Observer> Driver<O> {
             rejected_in: None,
             unclean_epoch: None,
             copied_tail: None,
+            acknowledged_end: Offset::ZERO,
             effects: Vec::new(),
             deferred: DeferredWakeups::default(),
             observer,
@@ -186,6 +191,8 @@ impl<O: Observer> Driver<O> {
             tick,
             Event::Rules(ReplicaConfig { min_in_sync, elects_uncleanly, ..self.replica.rules() }),
         );
+        // `write.caching` may have changed.
+        self.finish_sync(tick, None);
         true
     }
 

@@ -105,6 +105,8 @@ pub struct FetchResult {
     pub slice: Option<FileSlice>,
     /// Whether the size limit or the end of a segment left out readable batches.
     pub has_more: bool,
+    /// Whether the high watermark waits for the sync of records that are already acknowledged.
+    pub hides_acknowledged: bool,
     /// The aborted transactions in `slice`, for `read_committed` only.
     pub aborted: Option<Vec<AbortedTxn>>,
     /// Set instead of `slice` if the reader's log has diverged: the largest common epoch and its
@@ -351,6 +353,7 @@ impl<O: Observer> Driver<O> {
             log_start,
             slice: None,
             has_more: false,
+            hides_acknowledged: self.hides_acknowledged(),
             aborted: None,
             diverging,
         }

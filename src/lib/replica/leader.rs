@@ -254,7 +254,8 @@ impl Replica {
     /// are about to join, as in Kafka's `maybeIncrementLeaderHW`. Returns `None` until each of them
     /// has fetched.
     pub(super) fn lowest_log_end(&self, now: Tick) -> Option<Offset> {
-        let mut lowest_log_end = self.log_end;
+        // A follower fetches only from the end of its synced records.
+        let mut lowest_log_end = self.synced_end.unwrap_or(self.log_end).min(self.log_end);
         for (id, follower) in &self.followers {
             let joins = || {
                 follower.is_caught_up(now, self.log_end, self.rules.lag_ms_max)

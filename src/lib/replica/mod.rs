@@ -4,10 +4,11 @@
 //! It has no I/O or clock. [`Replica::step`] takes the time and an [`Event`], and produces
 //! [`Effect`]s for the caller to perform.
 //!
-//! The high watermark is the lowest log end offset in the ISR. It never decreases within a leader
-//! epoch (invariant I3 in ARCHITECTURE.md), and it stalls while the ISR is smaller than
-//! `min.insync.replicas` (KIP-966). `leader.rs` tracks the followers, `isr.rs` changes the ISR, and
-//! `follower.rs` handles fetch responses.
+//! The high watermark is the lowest log end offset in the ISR, where each replica counts only the
+//! records that it has synced. It never decreases within a leader epoch (invariant I3 in
+//! ARCHITECTURE.md), and it stalls while the ISR is smaller than `min.insync.replicas` (KIP-966).
+//! `leader.rs` tracks the followers, `isr.rs` changes the ISR, and `follower.rs` handles fetch
+//! responses.
 
 mod compat;
 mod follower;
@@ -69,6 +70,8 @@ pub struct LogOffsets {
     pub high_watermark: Offset,
     /// The log end offset.
     pub end: Offset,
+    /// See [`Event::Synced`].
+    pub synced_end: Option<Offset>,
 }
 
 /// A producer's `acks`: what an append waits for before the broker responds.
@@ -111,6 +114,9 @@ pub enum Event {
         /// The new log end offset.
         end: Offset,
     },
+    /// The local records below this offset are on disk. `None` if the topic uses write caching, so
+    /// that the high watermark does not wait for the disk.
+    Synced(Option<Offset>),
     /// A follower sent a valid fetch, which shows that it has all records before the fetch offset.
     Fetched {
         /// The follower.
@@ -294,6 +300,8 @@ pub struct Replica {
     assignment: Assignment,
     rules: ReplicaConfig,
     log_end: Offset,
+    /// See [`Event::Synced`].
+    synced_end: Option<Offset>,
     high_watermark: HighWatermark,
     /// The log end offset at the start of the current leader epoch.
     epoch_start: Offset,
@@ -342,6 +350,7 @@ impl Replica {
             assignment,
             rules,
             log_end: offsets.end,
+            synced_end: offsets.synced_end,
             high_watermark,
             epoch_start: offsets.end,
             followers: BTreeMap::new(),
@@ -365,6 +374,11 @@ impl Replica {
     /// Returns the high watermark. Consumers read only below it.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark.get()
+    }
+
+    /// Returns the value of the last [`Event::Synced`].
+    pub fn synced_end(&self) -> Option<Offset> {
+        self.synced_end
     }
 
     /// Returns whether this broker is the leader.
@@ -504,6 +518,10 @@ impl Replica {
                 self.log_end = end;
                 self.advance_high_watermark(now, out);
             }
+            Event::Synced(end) => {
+                self.synced_end = end;
+                self.advance_high_watermark(now, out);
+            }
             Event::Fetched { by, broker_epoch, start, end } => {
                 self.handle_follower_fetch(now, by, broker_epoch, (start, end), out)
             }
@@ -527,6 +545,7 @@ impl Replica {
             Event::Cut { start, end } => {
                 assert!(!self.is_leader(), "a leader's log is never truncated");
                 self.log_end = end;
+                self.synced_end = self.synced_end.map(|synced| synced.min(end));
                 self.high_watermark.clamp_to(start, end);
             }
             Event::Learned { high_watermark, start } => {

@@ -143,8 +143,12 @@ impl World {
         let lag_ms = random.u64(10..300);
         let rules =
             ReplicaConfig { min_in_sync: MIN_IN_SYNC, lag_ms_max: lag_ms, elects_uncleanly: false };
-        let marks =
-            LogOffsets { start: Offset::ZERO, high_watermark: Offset::ZERO, end: Offset::ZERO };
+        let marks = LogOffsets {
+            start: Offset::ZERO,
+            high_watermark: Offset::ZERO,
+            end: Offset::ZERO,
+            synced_end: None,
+        };
         let node = |id: i32| Node {
             id: broker(id),
             log: Log::default(),
@@ -487,6 +491,7 @@ impl World {
             start: node.log.start,
             high_watermark: node.checkpointed,
             end: node.log.end(),
+            synced_end: None,
         };
         node.registration = registration;
         node.replica = Some(Replica::new(node.id, now, assignment, rules, marks));

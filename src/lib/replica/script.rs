@@ -134,7 +134,12 @@ impl Harness {
             elects_uncleanly: false,
         };
         let at = |key| offset(args.maybe(key).unwrap_or("0"));
-        let offsets = LogOffsets { start: at("start"), high_watermark: at("hw"), end: at("end") };
+        let offsets = LogOffsets {
+            start: at("start"),
+            high_watermark: at("hw"),
+            end: at("end"),
+            synced_end: None,
+        };
         let now = Tick::from_ms(1_000_000);
         Harness {
             replica: Replica::new(broker(args.at(1)), now, assignment, rules, offsets),

@@ -180,7 +180,7 @@ impl SimPartition {
             tick,
             assignment,
             rules,
-            LogOffsets { start: log.start(), high_watermark, end: log.end() },
+            LogOffsets { start: log.start(), high_watermark, end: log.end(), synced_end: None },
         );
         replica.joins_early = bug == Some(Bug::EpochStartIgnored);
         SimPartition {
@@ -635,6 +635,8 @@ fn log_config(index: i32, expires_tombstones: bool) -> Arc<LogConfig> {
         delete: !compact,
         segment_bytes: 8 << 10,
         min_cleanable_dirty_ratio: 0.25,
+        // This simulation checks that replication alone keeps records.
+        write_caching: true,
         ..DEFAULTS.clone()
     };
     if index == KEYED_PARTITION && expires_tombstones {

@@ -38,8 +38,10 @@ pub(crate) const DIVERGED_QUORUM: &str = "klog-quorum.diverged";
 pub(crate) const OUTDATED: &str = "outdated";
 /// The Raft log, inside [`QUORUM`].
 pub const QUORUM_LOG: &str = "raft.log";
+/// The files of the journal. A name with `-0` would be that of a partition.
+pub(crate) const JOURNALS: [&str; 2] = ["klog-journal.0", "klog-journal.1"];
 /// All entries of a data directory that are not partitions.
-pub const OF_NODE: [&str; 13] = [
+pub const OF_NODE: [&str; 15] = [
     LOCK,
     CLEAN,
     META,
@@ -53,6 +55,8 @@ pub const OF_NODE: [&str; 13] = [
     BROKER_EPOCH,
     OLD_METADATA,
     QUORUM,
+    JOURNALS[0],
+    JOURNALS[1],
 ];
 
 /// In a partition directory: the topic id.
@@ -61,6 +65,9 @@ pub const PARTITION_METADATA: &str = "partition.metadata";
 pub const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 /// In a partition directory: the preallocated next segment. Kafka ignores this file.
 pub const SPARE: &str = "klog-spare";
+/// In a partition directory, after a power loss: its batches from the journal, until the log has
+/// been recovered.
+pub(crate) const JOURNALED: &str = "klog-journaled";
 
 /// Parses a segment file name, `20_DIGITS.EXTENSION`, into its base offset and extension.
 pub fn of_segment(name: &str) -> Option<(Offset, &str)> {

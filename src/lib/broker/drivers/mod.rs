@@ -8,4 +8,5 @@ pub mod maintenance;
 pub mod quorum;
 pub mod replication;
 pub mod share;
+pub mod syncer;
 pub mod txn;

@@ -231,6 +231,11 @@ impl Server {
             "the heartbeat task",
             wiring::lifecycle(&node).run(wiring::health_check(&node)).boxed(),
         );
+        let syncer = wiring::syncer(&node);
+        // The rounds outlast the services, because requests still finish during a shutdown. A
+        // checkpoint must not, or it would take the closed logs for deleted ones.
+        node.tasks.spawn(syncer.clone().rounds());
+        self.spawn("a journal checkpoint", syncer.checkpoints().boxed());
         self.spawn("log retention", maintenance.clone().housekeeping().boxed());
         self.spawn("a segment flush", maintenance.clone().flush_closed().boxed());
         self.spawn("memory trimming", maintenance.clone().memory().boxed());

@@ -16,6 +16,7 @@ use crate::broker::drivers::quorum::{
 };
 use crate::broker::drivers::replication::Replicator;
 use crate::broker::drivers::share::ShareService;
+use crate::broker::drivers::syncer::Syncer;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::error::StartError;
 use crate::broker::runtime::pool::BlockingPool;
@@ -232,6 +233,17 @@ pub fn maintenance(node: &Node) -> Arc<Maintenance> {
         partitions: node.partitions.clone(),
         disk: node.disk.clone(),
         supervisor: node.tasks.supervisor().clone(),
+    })
+}
+
+pub fn syncer(node: &Node) -> Arc<Syncer> {
+    Arc::new(Syncer {
+        clock: node.clock.clone(),
+        metadata: node.metadata.clone(),
+        partitions: node.partitions.clone(),
+        flushes: node.flushes.clone(),
+        supervisor: node.tasks.supervisor().clone(),
+        journal_full: Default::default(),
     })
 }
 

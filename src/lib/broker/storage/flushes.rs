@@ -1,4 +1,5 @@
-//! Runs the flushes that `flush.messages` and `flush.ms` require.
+//! Flushes partitions: for large appends, checkpoints of the journal, `flush.messages` and
+//! `flush.ms`.
 //!
 //! Different partitions are flushed concurrently. Requests that wait for the same partition share
 //! one fsync.
@@ -72,6 +73,11 @@ impl Flushes {
             };
             threads.run(flush).await.flatten().unwrap_or(false)
         }))
+    }
+
+    /// Runs another sync that requests wait for, and counts it in [`Flushes::oldest`].
+    pub(crate) fn watched<T>(&self, sync: impl FnOnce() -> T) -> T {
+        self.running.during(sync)
     }
 
     /// Returns the start time of the oldest running flush.

@@ -8,6 +8,7 @@
 mod activity;
 mod maintenance;
 mod repair;
+mod sync;
 #[cfg(test)]
 mod tests;
 
@@ -37,8 +38,10 @@ use crate::wire::records::{BatchHeader, ProducerStamp};
 
 use super::faults::StorageFaults;
 use super::isr_proposals::IsrProposals;
+use super::syncs::SyncQueue;
 use super::watch::{Watch, Watches};
 use activity::Membership;
+use sync::SyncTracker;
 
 pub use crate::partition::{
     CopyError, DeleteRecordsError, FetchResult, FetcherAction, FetchingFollower, Isolation,
@@ -46,6 +49,7 @@ pub use crate::partition::{
     WriteError, Written,
 };
 pub(crate) use activity::{Activity, PartitionSet, ReplicaOffsets};
+pub(crate) use sync::ReadBarrier;
 
 /// One partition replica on this broker.
 #[derive(Debug)]
@@ -74,6 +78,7 @@ impl Partition {
         rolled: Arc<Notify>,
         faults: Arc<StorageFaults>,
         activity: Arc<Activity>,
+        syncs: Arc<SyncQueue>,
     ) -> Arc<Partition> {
         let partition = Arc::new_cyclic(|partition| {
             let consumers = Watches::default();
@@ -88,6 +93,7 @@ impl Partition {
                 proposals,
                 faults,
                 membership,
+                sync: SyncTracker::new(syncs, partition.clone()),
             };
             Partition {
                 tp: log.tp().clone(),
@@ -516,6 +522,7 @@ impl Partition {
     #[cold]
     fn take_offline(&self, driver: &mut Driver<BrokerObserver>) {
         driver.observer.producers.clear();
+        driver.observer.sync.fail_waiters();
         driver.observer.membership.activity.record_panic();
         let was_online = driver.take_log().is_some();
         if was_online {
@@ -550,6 +557,7 @@ impl Drop for DriverGuard<'_> {
         // A panic may have left the driver half-updated.
         if !std::thread::panicking() {
             activity::update(&mut self.driver);
+            sync::update(&mut self.driver);
         }
     }
 }
@@ -579,6 +587,7 @@ struct BrokerObserver {
     proposals: Arc<IsrProposals>,
     faults: Arc<StorageFaults>,
     membership: Membership,
+    sync: SyncTracker,
 }
 
 impl Observer for BrokerObserver {

@@ -2,6 +2,7 @@
 //! image, and closed at shutdown.
 
 mod checkpoints;
+mod journal;
 mod maintenance;
 mod start_markers;
 mod startup;
@@ -27,7 +28,8 @@ use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
 use crate::controller::{self, ClusterImage};
 use crate::host::{HashMap, Instant};
 use crate::log::{
-    DataFolder, FolderError, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal, Shutdown,
+    DataFolder, FolderError, Journal, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal,
+    Shutdown,
 };
 use crate::partition::{active_brokers, assignment_of};
 use crate::replica::{LogOffsets, Replica, ReplicaConfig};
@@ -39,6 +41,7 @@ use crate::types::{
 use super::faults::StorageFaults;
 use super::partition::{Activity, Partition, ReplicaOffsets};
 use super::replication::Replication;
+use super::syncs::SyncQueue;
 use super::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use checkpoints::{CheckpointedOffsets, Checkpoints};
 use startup::DirectoryScan;
@@ -112,6 +115,8 @@ struct Shared {
     /// Notified by a partition that has unflushed closed segments.
     rolled: Arc<Notify>,
     checkpoints: Checkpoints,
+    journal: Arc<Journal>,
+    syncs: Arc<SyncQueue>,
     notices: Arc<Notices>,
     faults: Arc<StorageFaults>,
     watchdog: Arc<Watchdog>,
@@ -198,6 +203,8 @@ impl Partitions {
         let shared = Shared {
             me,
             checkpoints: Checkpoints::new(Arc::clone(&dir), Arc::clone(&activity)),
+            journal: Arc::new(Journal::new(dir.path())),
+            syncs: Arc::default(),
             faults: Arc::new(StorageFaults::new(Arc::clone(&notices))),
             notices,
             watchdog: Arc::default(),
@@ -345,6 +352,7 @@ impl Partitions {
         self.shared.dir.check_maps()?;
         self.shared.dir.note_opening();
         self.shared.dir.drop_outdated_manifests()?;
+        Journal::recover(&self.shared.dir)?;
         let mut checkpointed = self.shared.checkpoints.read(&self.shared.notices)?;
         let mut scan = self.scan_directories(wanted, &checkpointed, removed)?;
         self.shared.checkpoints.remove_absent(&mut checkpointed, &scan)?;
@@ -373,6 +381,7 @@ impl Partitions {
             changed => changed?,
         }
 
+        self.sync_recovered()?;
         let elapsed_ms = began.elapsed().as_millis() as u64;
         tracing::info!(target: "klog::broker", node, partitions, elapsed_ms, "loaded logs");
         self.fix_invalid_starts(&checkpointed)?;
@@ -722,6 +731,10 @@ impl Partitions {
             return (Opened::default(), Err(error.into()));
         }
 
+        if let Err(error) = self.withdraw_from_journal(missing.iter().map(MissingReplica::tp)) {
+            return (Opened::default(), Err(error.into()));
+        }
+
         let workers = cores_count().min(missing.len());
         let next = AtomicUsize::new(0);
         let opened = Mutex::new(Opened::default());
@@ -799,6 +812,7 @@ impl Partitions {
 
         let mut log = log?;
         log.set_cleaned_to(at(&checkpointed.cleaned));
+        self.attach_journal(&mut log, checkpointed.shutdown);
         let lag_ms_max = reconciled.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);
         let rules = ReplicaConfig {
             min_in_sync: config.topic.min_insync_replicas,
@@ -809,10 +823,11 @@ impl Partitions {
             start: log.start(),
             high_watermark: at(&checkpointed.high_watermarks),
             end: log.end(),
+            synced_end: log.synced_limit(),
         };
         let replica = Replica::new(self.shared.me, clock.tick(), assignment, rules, marks);
         let proposals = Arc::clone(&self.shared.replication.proposals);
-        let Shared { rolled, faults, activity, .. } = &*self.shared;
+        let Shared { rolled, faults, activity, syncs, .. } = &*self.shared;
         Ok(Partition::new(
             log,
             replica,
@@ -820,6 +835,7 @@ impl Partitions {
             Arc::clone(rolled),
             Arc::clone(faults),
             Arc::clone(activity),
+            Arc::clone(syncs),
         ))
     }
 
@@ -888,6 +904,7 @@ impl Partitions {
         // A recovery point asserts that everything below it is durable, so the sync must come
         // first.
         self.shared.dir.sync()?;
+        self.remove_journal()?;
         self.shared.checkpoints.write_last(&offsets)?;
 
         // Logs that were skipped after an unclean shutdown still need recovery.

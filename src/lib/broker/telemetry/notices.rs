@@ -264,6 +264,8 @@ pub(crate) enum FileOperation {
          may reappear)"
     )]
     Checkpoint,
+    #[error("cannot use the journal (each partition is synced separately, which is slower)")]
+    Journal,
 }
 
 /// Why the broker closed a connection. The messages contain no client-supplied text, so their

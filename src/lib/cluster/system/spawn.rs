@@ -190,6 +190,10 @@ impl ClusterState {
     pub fn settings_of(&self, node: &NodeState) -> BTreeMap<String, String> {
         let mut settings: BTreeMap<String, String> =
             LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        if self.owner.is_some() {
+            // The data of a temporary cluster does not outlive a power loss anyway.
+            settings.insert("log.write.caching".to_owned(), "true".to_owned());
+        }
         // The node's own settings come last, so that they win.
         settings.extend(
             self.settings

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::log::segment::{FileKind, may_open_another};
-use crate::log::{Log, LogError};
+use crate::log::{Log, LogError, SyncPoint};
 use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
 use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
 use crate::types::{LeaderEpoch, Offset, WallMs};
@@ -26,6 +26,7 @@ pub struct FlushJob {
     dirs: Vec<PathBuf>,
     upto: Offset,
     flush_state: FlushState,
+    point: SyncPoint,
 }
 
 /// While these values are unchanged, a flush has to sync only the `.log` files. The active
@@ -60,6 +61,7 @@ pub struct FlushResult {
     _failed: Vec<(Offset, Arc<LogFile>)>,
     scope: FlushScope,
     flush_state: FlushState,
+    point: SyncPoint,
 }
 
 impl FlushResult {
@@ -82,7 +84,8 @@ impl FlushJob {
             .map_err(|source| LogError::Io { path: self.dir.to_path_buf(), source })
             .map(|()| self.upto);
         let _failed = if result.is_err() { self.logs } else { Vec::new() };
-        FlushResult { result, _failed, scope: self.scope, flush_state: self.flush_state }
+        let FlushJob { scope, flush_state, point, .. } = self;
+        FlushResult { result, _failed, scope, flush_state, point }
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -194,6 +197,7 @@ impl Log {
             dirs: Vec::new(),
             upto,
             flush_state,
+            point: self.sync_point(),
         };
 
         // Skip unchanged files, because even their sync waits for the disk.
@@ -250,6 +254,7 @@ impl Log {
                 if to.scope == FlushScope::All {
                     self.last_flush = now;
                     self.synced_state = Some(to.flush_state);
+                    self.set_synced(to.point);
                 }
                 Ok(())
             }
@@ -262,8 +267,7 @@ impl Log {
         }
     }
 
-    /// Returns whether `flush.messages` or `flush.ms` requires a flush now. If neither is set,
-    /// durability relies on replication.
+    /// Returns whether `flush.messages` or `flush.ms` requires a flush now.
     pub fn flush_due(&self, now: WallMs) -> bool {
         let topic = &self.config.topic;
         let unflushed = (self.end - self.recovery_point).get();
@@ -459,7 +463,8 @@ mod tests {
                         result,
                         _failed: Vec::new(),
                         scope: FlushScope::All,
-                        flush_state: log.flush_state()
+                        flush_state: log.flush_state(),
+                        point: log.sync_point(),
                     },
                     NOW
                 )

@@ -122,7 +122,10 @@ impl Log {
         self.segments.drain(..removed_count);
         let start = self.first_base();
         self.start = self.start.max(start);
-        self.recovery_point = self.recovery_point.max(self.start);
+        // Otherwise the next flush must sync the deletion, before the journal drops these records.
+        if self.config.topic.write_caching {
+            self.recovery_point = self.recovery_point.max(self.start);
+        }
         self.sealed_end = self.sealed_end.max(start);
         self.drop_old_epochs_and_checkpoint();
         Ok(Removal { paths, is_partial: removed_count == SEGMENTS_REMOVED_AT_ONCE_MAX })

@@ -43,6 +43,7 @@ impl Log {
         let dir = Arc::clone(&self.dir);
         let failed = |source| LogError::Io { path: dir.to_path_buf(), source };
         let checkpointed = self.recovery_point.max(self.start);
+        self.truncate_journal(to)?;
         self.withdraw(|manifest| {
             manifest.truncate(to);
             // A batch that contains `to` goes as a whole, and a new epoch may begin in its place.
@@ -120,6 +121,7 @@ impl Log {
         // The removed batch may have contained the log start offset.
         self.start = self.start.min(self.end);
         self.recovery_point = self.recovery_point.min(self.end);
+        self.lower_synced_end(self.end);
         self.sealed_end =
             self.sealed_end.min(self.segments.last().map_or(self.end, |active| active.base));
         self.cleaned_to = self.cleaned_to.min(self.end);
@@ -178,6 +180,7 @@ impl Log {
     /// recovery point moved back.
     pub(in crate::log) fn reset_to(&mut self, to: Offset, now: WallMs) -> Result<bool, LogError> {
         let moved_back = to < self.recovery_point || to < self.start;
+        self.truncate_journal(Offset::ZERO)?;
         self.withdraw(|manifest| {
             manifest.truncate(Offset::ZERO);
             manifest.dense_from = None;
@@ -196,6 +199,7 @@ impl Log {
         self.start = to;
         self.end = to;
         self.recovery_point = to;
+        self.lower_synced_end(to);
         self.sealed_end = to;
         self.cleaned_to = to;
         self.integrity.dense_from = Some(to);

@@ -16,7 +16,7 @@ use crate::log::maintenance::removal::remove_segment;
 use crate::log::segment::{FileKind, FileLens};
 use crate::log::{LogError, Shutdown};
 use crate::os::{LogFile, remove_tree, sync_folder};
-use crate::types::files::{self, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
+use crate::types::files::{self, JOURNALED, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
 use crate::types::{CollectMap as _, Offset};
 use crate::wire::records::{BatchHeader, HEADER_LEN};
 
@@ -34,6 +34,7 @@ pub(super) struct Listing {
     pub(super) segments: BTreeMap<Offset, FileLens>,
     pub(super) snapshots: Vec<Offset>,
     pub(super) has_spare: bool,
+    pub(super) has_journaled: bool,
     pub(super) has_compaction_file: bool,
     pub(super) has_stale_copy: bool,
     /// The offsets of the [`FileKind::Reindexing`] markers that interrupted recoveries left.
@@ -128,6 +129,7 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
         let entry = entry.map_err(io_at(dir))?;
         let name = entry.file_name();
         listing.has_spare |= name == SPARE;
+        listing.has_journaled |= name == JOURNALED;
         listing.has_compaction_file |= name == COMPACTION;
         listing.has_stale_copy |= name == STALE_COPY;
         let Some(name) = name.to_str() else { continue };
@@ -140,7 +142,8 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
             [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
         if replaced.is_some_and(|replaced| {
             of_segment.is_some()
-                || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST, COMPACTION].contains(&replaced)
+                || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST, COMPACTION, JOURNALED]
+                    .contains(&replaced)
         }) {
             listing.leftovers.push(entry.path());
             continue;

@@ -11,9 +11,9 @@
 //!
 //! - The log is truncated at the first invalid batch, unless that would lose the only copy of valid
 //!   later batches ([`RecoveryParams::irreplaceable_to`]).
-//! - A power loss can leave a segment short while a later one is complete. A replicated log is
-//!   truncated there if the gap cannot come from compaction ([`FileKind::Gapless`]). An
-//!   unreplicated log keeps the later segments, because it could not fetch them again.
+//! - A power loss can leave a segment short while a later one is complete. A log that is
+//!   replicated or journaled is truncated there if the gap cannot come from compaction
+//!   ([`FileKind::Gapless`]). Any other keeps the later segments, because nothing fills the gap.
 //! - A segment without indexes is always scanned in full. Missing indexes are also the only sign of
 //!   an interrupted compaction or an incomplete transaction index, so a marker file
 //!   ([`FileKind::Reindexing`]) preserves that fact until the rebuild is done.
@@ -34,6 +34,7 @@ use crate::log::error::{check_version, io_at};
 use crate::log::file_op::FileOp;
 use crate::log::integrity::health::Integrity;
 use crate::log::integrity::manifest::{MANIFEST, Manifest, StoredManifest};
+use crate::log::journal::SyncState;
 use crate::log::maintenance::flush::sync_segment;
 use crate::log::maintenance::removal::remove_segment;
 use crate::log::maintenance::truncate::TruncationState;
@@ -206,6 +207,8 @@ impl Log {
             has_new_appends: false,
             last_flush: now,
             synced_state: None,
+            sync: SyncState::default(),
+            has_journaled_file: listing.has_journaled,
             bytes_since_snapshot: 0,
             integrity: Integrity {
                 dense_from: manifest.and_then(|manifest| manifest.dense_from),
@@ -214,6 +217,10 @@ impl Log {
             },
         };
         log.recover(params, listing, manifest, epochs, had_manifest, now)?;
+        if log.has_journaled_file {
+            log.replay_journaled(now)?;
+        }
+        log.begin_syncs();
         Ok(log)
     }
 
@@ -455,7 +462,7 @@ impl Log {
     ) -> Result<(), LogError> {
         let Some(next) = self.segments.get(i + 1).map(|next| next.base) else { return Ok(()) };
         let lacks_records = self.lost_records_before(next, params, listing);
-        if is_torn || (lacks_records && params.is_replicated) {
+        if is_torn || (lacks_records && (params.is_replicated || listing.has_journaled)) {
             // Segments after a hole do not continue the log. Remove them before truncating this
             // one, or the next recovery could take the hole for a compaction gap.
             self.drop_segments_after(i)?;
@@ -815,7 +822,10 @@ fn confirms_max_timestamp(
 }
 
 /// Writes the topic id to Kafka's `partition.metadata`, unless it is already there.
-fn write_partition_metadata(dir: &Path, topic_id: TopicId) -> Result<(), LogError> {
+pub(in crate::log) fn write_partition_metadata(
+    dir: &Path,
+    topic_id: TopicId,
+) -> Result<(), LogError> {
     let path = dir.join(PARTITION_METADATA);
     let text = format!("version: 0\ntopic_id: {topic_id}");
     let known = std::fs::read_to_string(&path).unwrap_or_default();

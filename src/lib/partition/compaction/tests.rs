@@ -38,7 +38,12 @@ fn start(dir: &Path, leader_epoch: i32, is_in_sync: bool) -> Driver<Unobserved> 
         eligible: BTreeMap::new(),
     };
     let rules = ReplicaConfig { min_in_sync: 1, lag_ms_max: 1000, elects_uncleanly: false };
-    let marks = LogOffsets { start: log.start(), high_watermark: log.end(), end: log.end() };
+    let marks = LogOffsets {
+        start: log.start(),
+        high_watermark: log.end(),
+        end: log.end(),
+        synced_end: None,
+    };
     Driver::new(log, Replica::new(me, Tick::default(), assignment, rules, marks), Unobserved)
 }
 

@@ -776,6 +776,10 @@ async fn finish(
         {
             code = to_wire::outcome(committed.await);
         }
+        // A failed sync ends the wait as a leader change does.
+        if code.is_error() && partition.with_log(Log::is_poisoned) == Some(true) {
+            code = ErrorCode::KafkaStorageError;
+        }
         if code.is_error() {
             let mut result = rejected(code);
             if code == ErrorCode::NotLeaderOrFollower

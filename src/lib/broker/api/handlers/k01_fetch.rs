@@ -20,8 +20,8 @@ use crate::broker::api::reply::{Close, Reply, Responder, WithRecords};
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::state::fetch_sessions::{FetchContext, FetchKind, FetchSessions, TopicRef};
 use crate::broker::storage::partition::{
-    FetchResult, FetchingFollower, Isolation, Partition, PartitionReadError, ReadParams, ReadPhase,
-    Reader,
+    FetchResult, FetchingFollower, Isolation, Partition, PartitionReadError, ReadBarrier,
+    ReadParams, ReadPhase, Reader,
 };
 use crate::broker::storage::partitions::Table;
 use crate::broker::storage::replication::ParkedFetch;
@@ -251,7 +251,8 @@ pub fn begin(
         && attempt.may_get_records
         && !attempt.is_urgent
         && attempt.bytes_len < fetch.bytes_min;
-    if !waits && attempt.on_disk.is_empty() {
+    let barrier = fetch.barrier(&table, &attempt);
+    if !waits && attempt.on_disk.is_empty() && barrier.is_empty() {
         return Ok(responder.send(cx, fetch.answer(attempt), out));
     }
 
@@ -264,6 +265,8 @@ pub fn begin(
     let unknown = attempt.unknown();
     let late_faults = connection.late_faults.take();
     Ok(Reply::Pending(Box::pin(async move {
+        // If the disk hangs, the consumer gets the records that are committed.
+        barrier.pass().await;
         let response = fetch.wait(deadline, unknown, late_faults.as_deref()).await;
         let responder = responder.with_late_faults(late_faults.as_deref());
         Ok(responder.encode(&cx, response))
@@ -464,6 +467,23 @@ impl Fetch {
             attempt.results.push(result);
         }
         attempt
+    }
+
+    /// Returns the syncs to wait for, so that a consumer does not take a partition to end before
+    /// a record that was acknowledged.
+    fn barrier(&self, table: &Table, attempt: &ReadAttempt) -> ReadBarrier {
+        let mut barrier = ReadBarrier::default();
+        for ((topic, requested), result) in self.context.wanted.iter().zip(&attempt.results) {
+            if let PartitionResult::Read(fetched, _) = result
+                && fetched.hides_acknowledged
+                && !fetched.has_more
+                && self.reader == Reader::Consumer
+                && let Ok(partition) = self.find(table, topic, requested.partition)
+            {
+                barrier.add(partition);
+            }
+        }
+        barrier
     }
 
     /// Returns the result of a successful read, or a redirect to the preferred read replica.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::broker::storage::partition::{Isolation, Partition, PartitionReadError};
+use crate::broker::storage::partition::{Isolation, Partition, PartitionReadError, ReadBarrier};
 use crate::broker::to_wire;
 use crate::log::TimedOffset;
 use crate::types::{LeaderEpoch, Offset, WallMs};
@@ -84,6 +84,15 @@ pub async fn handle(
         }
     }
 
+    let mut barrier = ReadBarrier::default();
+    let table = cx.node.partitions.table();
+    for (index, name) in &once {
+        if let Some(partition) = table.topic(name).and_then(|topic| topic.partition(*index)) {
+            barrier.add(partition);
+        }
+    }
+    let is_synced = matches!(visibility, Visibility::Follower) || barrier.pass().await;
+
     let mut reported = BTreeSet::new();
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
@@ -112,6 +121,10 @@ pub async fn handle(
                 .and_then(|topic| topic.partition(index))
                 .cloned();
             let result = match partition {
+                // The disk hangs, so the offsets would leave out acknowledged records.
+                Some(partition) if !is_synced && partition.synced().is_some() => {
+                    failed(index, ErrorCode::LeaderNotAvailable)
+                }
                 Some(partition) => {
                     list_partition(cx, partition, requested, version, visibility).await
                 }

@@ -1,5 +1,6 @@
 //! Key 21, DeleteRecords: advances the log start offset of partitions.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use tokio::time::Instant;
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::broker::storage::partition::{DeleteRecordsError, Partition, Reader};
+use crate::broker::storage::partition::{DeleteRecordsError, Partition, ReadBarrier, Reader};
 use crate::broker::storage::partitions::Topic;
 use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
@@ -35,6 +36,17 @@ pub async fn handle(
     let table = cx.node.partitions.table();
     let deadline =
         Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    // The high watermark must include the records that were acknowledged before this request.
+    let mut barrier = ReadBarrier::default();
+    for topic in &request.topics {
+        let Some(known) = table.topic(&topic.name) else { continue };
+        let indexes: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition_index).collect();
+        for partition in indexes.into_iter().filter_map(|index| known.partition(index)) {
+            barrier.add(partition);
+        }
+    }
+    let synced = if barrier.pass().await { Ok(()) } else { Err(ErrorCode::RequestTimedOut) };
+
     let mut started = Vec::new();
     for topic in merged(
         request.topics,
@@ -43,6 +55,7 @@ pub async fn handle(
     ) {
         let authorized = cx.may(AclOperation::Delete, AclResource::Topic(&topic.name));
         let known = authorized
+            .and(synced)
             .and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
         // As in Kafka, only the last offset for a partition applies.
         let distinct = merged(

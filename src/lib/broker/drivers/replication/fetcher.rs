@@ -10,6 +10,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, FutureExt as _};
+
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::storage::partition::{CopyError, FetcherAction, LeaderFetchResult, Partition};
 use crate::broker::storage::partitions::Partitions;
@@ -48,6 +50,8 @@ const BACKOFF_MS_MIN: u64 = 10;
 /// leader's other partitions would fall out of the ISR while thousands are written. The remaining
 /// records are fetched again.
 const NEW_EPOCHS_TIME_MAX: Duration = Duration::from_millis(100);
+/// How much longer than two commits of the journal a partition's sync may hold up the others.
+const SLOW_SYNC_AFTER: Duration = Duration::from_millis(5);
 
 /// A partition that this fetcher replicates.
 struct Followed {
@@ -231,26 +235,56 @@ impl Fetcher {
         }
     }
 
-    /// Runs the flushes that `flush.messages` and `flush.ms` require. Call it before each fetch,
-    /// because the fetch offset acknowledges all earlier records. A partition whose flush fails
-    /// backs off, and is not fetched until a flush succeeds.
+    /// Waits for the syncs and flushes that the fetched records need. Call it before each fetch,
+    /// because the fetch offset acknowledges all earlier records.
+    ///
+    /// A partition that takes much longer than a commit of the journal is left out until it is
+    /// done, so that it does not delay the others. One that fails backs off.
     async fn flush(&mut self) {
         let now = self.replicator.clock.wall();
         let mut started = Vec::new();
         for key in self.changed.iter().filter(|key| self.fetchable.contains_key(key)) {
             let Some(Followed { partition, .. }) = self.followed.get(key) else { continue };
-            let due = partition.with_log(|log| log.flush_due(now).then(|| log.end()));
-            if let Some(end) = due.flatten() {
-                let flush = self.replicator.flushes.begin(partition, end, now);
-                started.push((*key, flush));
+            let due = partition.with_log(|log| log.flush_due(now).then(|| log.end())).flatten();
+            let flush = due.map(|end| self.replicator.flushes.begin(partition, end, now));
+            // A flush covers all that a sync would.
+            if let Some(flush) = flush {
+                started.push((*key, flush.succeeds().boxed()));
+            } else if let Some(sync) = partition.synced() {
+                started.push((*key, sync.succeeds().boxed()));
             }
+        }
+        if started.is_empty() {
+            return;
         }
 
-        for (key, flush) in started {
-            if !flush.succeeds().await {
-                self.back_off(key);
+        let commit_time = self.replicator.partitions.sync_queue().last_commit_time();
+        let deadline = tokio::time::Instant::now() + 2 * commit_time + SLOW_SYNC_AFTER;
+        for (key, mut durable) in started {
+            // Without other partitions there is nothing to fetch meanwhile.
+            let ended = if self.fetchable.len() == 1 {
+                Ok((&mut durable).await)
+            } else {
+                tokio::time::timeout_at(deadline, &mut durable).await
+            };
+            match ended {
+                Ok(true) => (),
+                Ok(false) => self.back_off(key),
+                Err(_) => self.pause_until(key, durable),
             }
         }
+    }
+
+    /// Leaves a partition out of the fetches until its sync has ended.
+    fn pause_until(&mut self, key: Key, durable: BoxFuture<'static, bool>) {
+        self.fetchable.remove(&key);
+        let Some(Followed { partition, .. }) = self.followed.get(&key) else { return };
+        let partition = Arc::clone(partition);
+        let inbox = Arc::clone(&self.inbox);
+        self.replicator.partitions.faults().supervisor().spawn("a log flush", async move {
+            durable.await;
+            inbox.push(partition);
+        });
     }
 
     /// Runs one delayed fetch, and fetches new partitions separately while it waits. Returns

@@ -30,7 +30,12 @@ fn leader(dir: &Path) -> Arc<Partition> {
         TICK,
         assignment,
         rules,
-        LogOffsets { start: offset(0), high_watermark: offset(0), end: offset(0) },
+        LogOffsets {
+            start: offset(0),
+            high_watermark: offset(0),
+            end: offset(0),
+            synced_end: None,
+        },
     );
     let faults = Arc::new(StorageFaults::new(Arc::default()));
     let partition = Partition::new(
@@ -39,6 +44,7 @@ fn leader(dir: &Path) -> Arc<Partition> {
         Arc::default(),
         Arc::default(),
         faults,
+        Arc::default(),
         Arc::default(),
     );
     partition.append(&batch(&[b"a"], NOW.0), Acks::All, TICK, NOW).expect("append");

@@ -1,0 +1,301 @@
+//! The journal: one sequential file that makes the small appends of all partitions durable with one
+//! sync. Segments are left to the page cache, and are read as usual.
+//!
+//! The journal has at most two files. Once the active one is full, it is closed. A *checkpoint*
+//! then flushes the partitions that it has entries for, and retires it. While both are full,
+//! commits fail and the partitions flush their own segments.
+//!
+//! Recovery only extends a log at its end, so trims, retention and compaction need no entry. A
+//! truncation needs one, which is durable before the log changes.
+
+mod frame;
+mod recovery;
+mod sync;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::host;
+use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, sync_folder};
+use crate::types::files::JOURNALS;
+use crate::types::{Offset, TopicPartition};
+
+pub(crate) use frame::JournalFrame;
+pub(super) use sync::SyncState;
+pub(crate) use sync::{SyncPlan, SyncPoint};
+
+/// The size at which a file is closed. A larger one makes checkpoints rarer and recovery longer.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+/// On a small disk, a file takes at most one part in this many.
+const DISK_PARTS: u64 = 128;
+/// A file grows by zeros, at most this many at a time. A sync of blocks that were written before
+/// needs no commit of the file system's own journal.
+const GROWTH_BYTES_MAX: u64 = 1 << 20;
+/// The space that stays free for truncations, which must work on a full disk.
+const RESERVED_BYTES: u64 = 32 << 10;
+
+/// The journal of one data directory. Its files are created when they are needed.
+#[derive(Debug)]
+pub(crate) struct Journal {
+    dir: PathBuf,
+    file_bytes_max: u64,
+    /// Held while a file is written and synced.
+    files: Mutex<Files>,
+    /// The partitions that were truncated since the open frame began. `None` without such a frame.
+    truncated: Mutex<Option<BTreeSet<TopicPartition>>>,
+}
+
+#[derive(Debug, Default)]
+struct Files {
+    active: Option<JournalFile>,
+    /// The file that waits for a checkpoint.
+    closed: Option<JournalFile>,
+    /// A file without valid frames, whose blocks are reused.
+    retired: Option<JournalFile>,
+    last_number: u64,
+    is_shut_down: bool,
+}
+
+#[derive(Debug)]
+struct JournalFile {
+    name: &'static str,
+    file: LogFile,
+    number: u64,
+    end: u64,
+    /// The bytes before this position have been written at least once.
+    allocated: u64,
+    /// The partitions that may have batches in this file.
+    partitions: BTreeSet<TopicPartition>,
+    /// Whether a write or sync has failed, so that the file must not be written again.
+    has_failed: bool,
+}
+
+/// Why the journal did not make a frame durable.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum JournalError {
+    /// The journal or the disk has no space, or the frame has records that were truncated.
+    #[error("the journal has no space until its next checkpoint")]
+    Unavailable,
+    #[error("the journal cannot be written: {0}")]
+    Io(io::Error),
+}
+
+impl From<io::Error> for JournalError {
+    fn from(error: io::Error) -> JournalError {
+        if is_disk_full(&error) || is_out_of_files(&error) {
+            JournalError::Unavailable
+        } else {
+            JournalError::Io(error)
+        }
+    }
+}
+
+/// Why a checkpoint runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CheckpointReason {
+    /// A file is full, so it will be needed again soon.
+    Full,
+    /// Time has passed. The files are removed, and with them the copies of deleted records.
+    Periodic,
+}
+
+impl Journal {
+    /// Creates the journal of a data directory. Call [`Journal::recover`] before it is written.
+    pub(crate) fn new(dir: &Path) -> Journal {
+        let disk_bytes = disk_space(dir).map_or(u64::MAX, |space| space.bytes_total);
+        // A simulation writes little, and must fill files too.
+        let bytes_max = if host::is_simulated() { 64 << 10 } else { disk_bytes / DISK_PARTS };
+        Journal::with_file_size(dir, bytes_max.min(FILE_BYTES_MAX))
+    }
+
+    fn with_file_size(dir: &Path, file_bytes_max: u64) -> Journal {
+        let mut random = [0; 8];
+        host::random::fill(&mut random);
+        let files = Files { last_number: u64::from_le_bytes(random) >> 1, ..Files::default() };
+        Journal {
+            dir: dir.to_owned(),
+            file_bytes_max,
+            files: Mutex::new(files),
+            truncated: Mutex::default(),
+        }
+    }
+
+    /// Begins a frame. Only one may be open at a time.
+    pub(crate) fn begin_frame(&self) -> JournalFrame {
+        *lock(&self.truncated) = Some(BTreeSet::new());
+        JournalFrame::new()
+    }
+
+    /// Makes a frame durable. Blocks, unless it is empty. Returns whether a file is now closed and
+    /// needs a checkpoint, which can also be so after an error.
+    pub(crate) fn commit(&self, mut frame: JournalFrame) -> (Result<(), JournalError>, bool) {
+        if frame.partitions.is_empty() {
+            *lock(&self.truncated) = None;
+            return (Ok(()), false);
+        }
+        let mut files = lock(&self.files);
+        let truncated = lock(&self.truncated).take().unwrap_or_default();
+        // The entries of these partitions would follow their truncation.
+        if frame.partitions.iter().any(|tp| truncated.contains(tp)) {
+            return (Err(JournalError::Unavailable), false);
+        }
+        let written = self.write(&mut files, &mut frame, RESERVED_BYTES);
+        // A failed write may have damaged earlier frames, so their checkpoint must not wait.
+        if files.closed.is_none() {
+            files.closed = files.active.take_if(|active| active.has_failed);
+        }
+        (written, files.closed.is_some())
+    }
+
+    /// Durably withdraws the partitions' records from `to` on. Call it before their logs change.
+    /// Blocks if the journal has records of any of them.
+    pub(crate) fn truncate(&self, partitions: &[TopicPartition], to: Offset) -> io::Result<()> {
+        if let Some(truncated) = &mut *lock(&self.truncated) {
+            truncated.extend(partitions.iter().cloned());
+        }
+        let mut files = lock(&self.files);
+        let mut frame = JournalFrame::new();
+        for tp in partitions {
+            if files.active.iter().chain(&files.closed).any(|file| file.partitions.contains(tp)) {
+                frame.add_truncation(tp, to);
+            }
+        }
+        if frame.bytes_len() == frame::HEADER_LEN {
+            return Ok(());
+        }
+        self.write(&mut files, &mut frame, 0).map_err(io::Error::other)
+    }
+
+    /// Returns the partitions to flush before [`Journal::retire`], or `None` if no file needs a
+    /// checkpoint. Blocks while the journal is synced.
+    pub(crate) fn begin_checkpoint(&self, reason: CheckpointReason) -> Option<Vec<TopicPartition>> {
+        let mut files = lock(&self.files);
+        if files.closed.is_none() && reason == CheckpointReason::Periodic {
+            files.closed = files.active.take().or_else(|| files.retired.take());
+        }
+        Some(files.closed.as_ref()?.partitions.iter().cloned().collect())
+    }
+
+    /// Durably discards the closed file, whose partitions have been flushed. Blocks.
+    pub(crate) fn retire(&self, reason: CheckpointReason) -> io::Result<()> {
+        let mut files = lock(&self.files);
+        let Some(closed) = &mut files.closed else { return Ok(()) };
+        if reason == CheckpointReason::Full && !closed.has_failed {
+            closed.write_and_sync(0, &[0; frame::HEADER_LEN])?;
+            closed.partitions.clear();
+            closed.end = 0;
+            files.retired = files.closed.take();
+            return Ok(());
+        }
+
+        remove(&self.dir, closed.name)?;
+        let removed = files.closed.take();
+        // Closing the file frees its blocks, which can be slow.
+        drop(files);
+        drop(removed);
+        Ok(())
+    }
+
+    /// Removes the files for good. All logs must be closed and synced.
+    pub(crate) fn shut_down(&self) -> io::Result<()> {
+        let mut files = lock(&self.files);
+        files.is_shut_down = true;
+        // The older file goes first, because the newer one may withdraw its records.
+        for file in
+            [files.retired.take(), files.closed.take(), files.active.take()].iter().flatten()
+        {
+            remove(&self.dir, file.name)?;
+        }
+        Ok(())
+    }
+
+    /// Appends a frame and syncs it. `reserved` bytes of the file stay free.
+    fn write(
+        &self,
+        files: &mut Files,
+        frame: &mut JournalFrame,
+        reserved: u64,
+    ) -> Result<(), JournalError> {
+        let bytes_len = frame.bytes_len() as u64;
+        let is_full = |file: &JournalFile| {
+            reserved > 0 && file.end > 0 && file.end + bytes_len > self.file_bytes_max
+        };
+        if files.active.as_ref().is_some_and(|file| file.has_failed || is_full(file)) {
+            if files.closed.is_some() {
+                return Err(JournalError::Unavailable);
+            }
+            files.closed = files.active.take();
+        }
+        if files.is_shut_down {
+            return Err(JournalError::Unavailable);
+        }
+        let active = match files.active.take() {
+            Some(active) => active,
+            None => self.next_file(files)?,
+        };
+        let active = files.active.insert(active);
+
+        active.allocate(active.end + bytes_len, reserved)?;
+        if frame.has_new_directory {
+            sync_folder(&self.dir)?;
+        }
+        active.partitions.extend(frame.partitions.drain(..));
+        active.write_and_sync(active.end, frame.seal(active.number))?;
+        active.end += bytes_len;
+        Ok(())
+    }
+
+    fn next_file(&self, files: &mut Files) -> io::Result<JournalFile> {
+        files.last_number += 1;
+        let number = files.last_number;
+        if let Some(retired) = files.retired.take() {
+            return Ok(JournalFile { number, ..retired });
+        }
+        let [first, second] = JOURNALS;
+        let is_first_used = files.closed.as_ref().is_some_and(|closed| closed.name == first);
+        let name = if is_first_used { second } else { first };
+        let file = LogFile::open(&self.dir.join(name))?;
+        sync_folder(&self.dir)?;
+        let partitions = BTreeSet::new();
+        Ok(JournalFile { name, file, number, end: 0, allocated: 0, partitions, has_failed: false })
+    }
+}
+
+impl JournalFile {
+    /// Makes sure that the file has its blocks up to `reserved` bytes after `end`.
+    fn allocate(&mut self, end: u64, reserved: u64) -> io::Result<()> {
+        if end + reserved <= self.allocated {
+            return Ok(());
+        }
+        host::disk::check_space()?;
+        let from = self.allocated.max(end);
+        let to = end + RESERVED_BYTES + end.clamp(RESERVED_BYTES, GROWTH_BYTES_MAX);
+        let zeros = vec![0; usize::try_from(to - from).map_err(io::Error::other)?];
+        self.file.write_at(from, &zeros)?;
+        self.allocated = to;
+        Ok(())
+    }
+
+    fn write_and_sync(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        let synced = self.file.write_at(position, bytes).and_then(|()| self.file.sync());
+        self.has_failed |= synced.is_err();
+        synced
+    }
+}
+
+/// Durably removes a file of the journal, if it exists.
+fn remove(dir: &Path, name: &str) -> io::Result<()> {
+    match std::fs::remove_file(dir.join(name)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        Ok(()) | Err(_) => sync_folder(dir),
+    }
+}
+
+/// A panic under these locks stops the node, so their state is not used for long afterwards.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
