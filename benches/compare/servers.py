@@ -14,6 +14,8 @@ from pathlib import Path
 KAFKA_SCRIPT = Path(__file__).resolve().parent / "kafka"
 # klog negotiates this suite by default. The client checks it on every connection.
 CIPHER = "TLS_AES_256_GCM_SHA384"
+# Gives klog the guarantees that Kafka has by default. durability.py compares the synced modes.
+AS_KAFKA = "log.write.caching=true"
 
 
 def free_port() -> int:
@@ -84,7 +86,7 @@ class Klogs(Server):
     def __init__(self, binary: Path, work: Path) -> None:
         self.binary, self.data = binary, work / "clusters"
         began = time.monotonic()
-        self.run("up", "-n", "3", "--port", "auto", "-d", "--set", "min.insync.replicas=2")
+        self.run("up", "-n", "3", "--port", "auto", "-d", "--set", "min.insync.replicas=2", "--set", AS_KAFKA)
         self.up_ms = (time.monotonic() - began) * 1000
         status = json.loads(self.run("status", "--json"))
         self.address, self.pids = status["brokers"], [node["pid"] for node in status["nodes"]]

@@ -15,7 +15,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::log::{
-    DamageReport, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage, partition_of,
+    DamageReport, Journal, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage,
+    partition_of,
 };
 pub use crate::log::{DataFolder, FolderError};
 use crate::types::{OrderBy as _, files};
@@ -38,6 +39,8 @@ pub struct Partition {
     pub folder: PathBuf,
     /// The segments, in offset order.
     pub segments: Vec<Segment>,
+    /// Whether the segments may lack records that a broker would recover from its journal.
+    is_journaled: bool,
 }
 
 /// A segment file.
@@ -61,6 +64,16 @@ impl Segment {
 /// `.log` file. A directory that was renamed as stray, deleted or future is included only if `path`
 /// names it directly.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
+    let mut found = list_partitions(path)?;
+    let journaled = Journal::unrecovered(&data_folder(path, &found))?;
+    for partition in &mut found {
+        partition.is_journaled =
+            partition_of(&partition.folder).is_some_and(|tp| journaled.contains(&tp));
+    }
+    Ok(found)
+}
+
+fn list_partitions(path: &Path) -> io::Result<Vec<Partition>> {
     if path.is_file() {
         let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let mut partition_dir = partition(dir)?.unwrap_or_else(|| unnamed_partition(dir));
@@ -106,8 +119,21 @@ impl Partition {
         audit(&data_folder(&self.folder, std::slice::from_ref(self)), &self.folder)
     }
 
-    /// Fails if some records exist only in a `.swap` file of an interrupted Kafka compaction.
+    /// Fails if some records may exist only in the journal.
+    fn check_recovered(&self) -> io::Result<()> {
+        if self.is_journaled {
+            return Err(io::Error::other(
+                "after a power loss, or in a copy of a directory that was in use, some records may \
+                 exist only in the journal: start 'klog serve' once on the data directory",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Fails if some records may exist only in the journal, or in a `.swap` file of an interrupted
+    /// Kafka compaction.
     pub fn check_whole(&self) -> io::Result<()> {
+        self.check_recovered()?;
         let entries = fs::read_dir(&self.folder)?.collect::<io::Result<Vec<_>>>()?;
         match entries
             .iter()
@@ -173,7 +199,14 @@ fn absolute_paths(dir: &Path) -> Vec<PathBuf> {
 
 fn unnamed_partition(dir: &Path) -> Partition {
     let name = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    Partition { topic: name.clone(), name, number: 0, folder: dir.to_owned(), segments: Vec::new() }
+    Partition {
+        topic: name.clone(),
+        name,
+        number: 0,
+        folder: dir.to_owned(),
+        segments: Vec::new(),
+        is_journaled: false,
+    }
 }
 
 /// Strips the suffix of `NAME.UNIQUE-stray`, `-delete` or `-future`.
@@ -213,7 +246,14 @@ fn partition(dir: &Path) -> io::Result<Option<Partition>> {
         }
     }
     segments.order_by_key(|segment| segment.base);
-    Ok(Some(Partition { name, topic, number, folder: dir.to_owned(), segments }))
+    Ok(Some(Partition {
+        name,
+        topic,
+        number,
+        folder: dir.to_owned(),
+        segments,
+        is_journaled: false,
+    }))
 }
 
 /// Parses the base offset in the name of a `.log` file.

@@ -45,6 +45,8 @@ struct ByteRange {
 /// Repairs a partition, or with `dry` only reports the changes. The caller must ensure that no
 /// broker is using the directory.
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
+    // A repair would turn the missing records into a gap, which recovery does not fill.
+    partition.check_recovered()?;
     if let Some(misnamed) = partition.segments.iter().find(|segment| !segment.has_broker_name()) {
         let why = format!(
             "invalid segment file name {}: expected a 20-digit base offset",

@@ -161,6 +161,10 @@ impl Harness {
                 self.step(Event::Rules(rules), output);
             }
             "append" => self.step(Event::Appended { end: offset(args.at(1)) }, output),
+            "synced" => {
+                let end = Some(args.at(1)).filter(|end| *end != "-").map(offset);
+                self.step(Event::Synced(end), output)
+            }
             "died" => self.step(Event::Died(broker(args.at(1))), output),
             "cut-off" => self.step(Event::CutOff(true), output),
             "serve" => output.push_str(&format!(

@@ -4,6 +4,7 @@ mod crash;
 mod damage;
 #[cfg(target_os = "linux")]
 mod full_disk;
+mod journal;
 mod many_files;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod syscall_faults;

@@ -4,7 +4,7 @@
 //! needs no metadata, and the records stay with a directory that is set aside or not opened.
 //! Opening the log then appends those that its segments lack.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -49,6 +49,16 @@ impl Journal {
         }
         Ok(())
     }
+
+    /// Returns the partitions whose segments may lack records until [`Journal::recover`] has run.
+    pub(crate) fn unrecovered(dir: &Path) -> io::Result<BTreeSet<TopicPartition>> {
+        let names = oldest_first(dir)?;
+        if names.is_empty() || DataFolder::is_complete(dir) {
+            return Ok(BTreeSet::new());
+        }
+        let files = read_files(dir, &names)?;
+        Ok(tails_of(&files)?.into_keys().collect())
+    }
 }
 
 /// Returns the names of the journal's files.
@@ -69,18 +79,8 @@ fn oldest_first(dir: &Path) -> io::Result<Vec<&'static str>> {
 
 /// Writes each partition's tail to its directory, as its first offset followed by the batches.
 fn hand_out(data: &DataFolder, names: &[&str]) -> Result<(), FolderError> {
-    let mut files = Vec::new();
-    for name in names {
-        let path = data.path().join(name);
-        let bytes = fs::read(&path).map_err(folder_io_at(&path))?;
-        files.push((path, bytes));
-    }
-    let mut tails = BTreeMap::new();
-    for (path, bytes) in &files {
-        for entry in frame::read_entries(bytes).map_err(folder_io_at(path))? {
-            apply(&mut tails, entry);
-        }
-    }
+    let files = read_files(data.path(), names).map_err(folder_io_at(data.path()))?;
+    let tails = tails_of(&files).map_err(folder_io_at(data.path()))?;
 
     let mut written = Vec::new();
     for (tp, tail) in tails {
@@ -109,6 +109,20 @@ fn hand_out(data: &DataFolder, names: &[&str]) -> Result<(), FolderError> {
         fs::rename(temporary, &path).map_err(folder_io_at(&path))?;
     }
     Ok(())
+}
+
+fn read_files(dir: &Path, names: &[&str]) -> io::Result<Vec<Vec<u8>>> {
+    names.iter().map(|name| fs::read(dir.join(name))).collect()
+}
+
+fn tails_of(files: &[Vec<u8>]) -> io::Result<BTreeMap<TopicPartition, Tail<'_>>> {
+    let mut tails = BTreeMap::new();
+    for file in files {
+        for entry in frame::read_entries(file)? {
+            apply(&mut tails, entry);
+        }
+    }
+    Ok(tails)
 }
 
 fn apply<'a>(tails: &mut BTreeMap<TopicPartition, Tail<'a>>, Entry { tp, change }: Entry<'a>) {

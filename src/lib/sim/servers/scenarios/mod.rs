@@ -10,6 +10,7 @@ mod lost_majority;
 mod requests;
 mod silent_connections;
 mod steps;
+mod syncs;
 
 use std::sync::Arc;
 

@@ -1,0 +1,126 @@
+//! What waits for a sync, shown with a disk that hangs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join3;
+use tokio::time::sleep;
+
+use crate::host::simulated::Machine;
+use crate::log::LogConfig;
+use crate::sim::servers::plan::Plan;
+use crate::sim::servers::run::start;
+use crate::sim::servers::world::World;
+use crate::types::Clock as _;
+use crate::wire::error::ErrorCode;
+use crate::wire::records::{BatchBuilder, BatchOptions};
+
+use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient, now_ms, produce_request};
+use super::steps::{MARGIN, create_known_topic, node, replica, short_session, until};
+use super::{check, controller_and_others, create_topic};
+
+const SHORT_TIMEOUT_MS: i32 = 500;
+
+/// Creates the topic with one committed record, and returns a client of its leader.
+async fn client_with_a_record(world: &Arc<World>, replicas: &[Machine]) -> RawClient {
+    create_known_topic(world, replicas).await;
+    let client = RawClient::connect(replicas[0]).await;
+    assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "a").await, ErrorCode::None);
+    client
+}
+
+fn set_hung(machine: Machine, is_hung: bool) {
+    machine.change(|state| state.is_disk_hung = is_hung);
+}
+
+#[test]
+fn record_is_committed_only_once_every_in_sync_replica_has_synced_it() {
+    check(short_session, |world| async move {
+        start(&world).await;
+        let (_, others) = controller_and_others(&world);
+        let client = client_with_a_record(&world, &others).await;
+        for (committed, hung) in (1..).zip(&others) {
+            set_hung(*hung, true);
+            let produced = client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "b").await;
+            assert_eq!(produced, ErrorCode::RequestTimedOut);
+            assert_eq!(client.consume().await.1, committed);
+            set_hung(*hung, false);
+            let leader = replica(&world, others[0]).expect("the leader has a replica");
+            let is_committed = || leader.high_watermark().get() == committed + 1;
+            until("the record is committed", MARGIN, is_committed).await;
+        }
+    });
+}
+
+#[test]
+fn write_caching_commits_without_a_sync() {
+    let plan = || short_session().with("log.write.caching", true);
+    check(plan, |world| async move {
+        start(&world).await;
+        let (_, others) = controller_and_others(&world);
+        let client = client_with_a_record(&world, &others).await;
+        others.iter().for_each(|machine| set_hung(*machine, true));
+        assert_eq!(client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "b").await, ErrorCode::None);
+        others.iter().for_each(|machine| set_hung(*machine, false));
+    });
+}
+
+#[test]
+fn reader_of_a_sole_replica_sees_a_record_that_acks_1_has_acknowledged() {
+    check(
+        || Plan::without_faults(1),
+        |world| async move {
+            start(&world).await;
+            let node = Machine(1);
+            let client = client_with_a_record(&world, &[node]).await;
+            let lister = RawClient::connect(node).await;
+            set_hung(node, true);
+            assert_eq!(client.produce(ACKS_LEADER, NO_TIMEOUT_MS, "b").await, ErrorCode::None);
+            let recover = async {
+                sleep(Duration::from_secs(1)).await;
+                set_hung(node, false);
+            };
+            let fetch = client.fetch(0, Duration::ZERO);
+            let (fetched, latest, ()) = join3(fetch, lister.latest_offset(), recover).await;
+            assert_eq!((fetched.high_watermark, latest), (2, Ok(2)));
+        },
+    );
+}
+
+#[test]
+fn follower_keeps_fetching_other_partitions_during_a_slow_sync() {
+    check(short_session, |world| async move {
+        start(&world).await;
+        let (_, others) = controller_and_others(&world);
+        let client = client_with_a_record(&world, &others).await;
+        create_topic(&world, "cached", &[&others]).await;
+        let produce_cached = async |timeout_ms| {
+            let mut batch = BatchBuilder::new(BatchOptions::default());
+            batch.append(now_ms(), None, Some(b"v"), &[]).expect("the record is small");
+            let mut request = produce_request(batch);
+            request.topic_data[0].name = "cached".into();
+            request.timeout_ms = timeout_ms;
+            let response = client.call(9, &request).await;
+            ErrorCode::from(response.responses[0].partition_responses[0].error_code)
+        };
+        sleep(MARGIN).await;
+        for machine in &others {
+            let node = node(&world, *machine);
+            let table = node.partitions.table();
+            let partition = table.topic("cached").and_then(|topic| topic.partition(0));
+            let partition = partition.expect("the node has a replica");
+            let config = partition.with_log(|log| LogConfig::clone(log.config()));
+            let mut config = config.expect("the log is open");
+            config.topic.write_caching = true;
+            partition.configure(node.clock().tick(), &Arc::new(config));
+        }
+        assert_eq!(produce_cached(NO_TIMEOUT_MS).await, ErrorCode::None);
+
+        set_hung(others[1], true);
+        let produced = client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "b").await;
+        assert_eq!(produced, ErrorCode::RequestTimedOut);
+        assert_eq!(produce_cached(SHORT_TIMEOUT_MS).await, ErrorCode::None);
+        set_hung(others[1], false);
+        assert_eq!(client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "c").await, ErrorCode::None);
+    });
+}
