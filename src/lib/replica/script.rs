@@ -10,7 +10,7 @@
 //! assign [leader=] [epoch=] [pe=] [isr=] [replicas=] [eligible=]
 //!     omitted fields are unchanged; `leader=-` is no leader
 //! rules [min=] [lag=] [unclean=1]
-//! append END · died N · cut START END · learn HW START
+//! append END · synced END|- · died N · cut START END · learn HW START
 //! fetch BY END [epoch=] [start=]
 //!     `epoch=-` omits the broker epoch
 //! answer accepted isr=N,… pe=P | refused | superseded | unanswered [epoch= at=P]

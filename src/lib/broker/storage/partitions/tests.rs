@@ -34,9 +34,11 @@ fn create_topic(image: &mut ClusterImage, incarnation: u8) {
 
 fn with_target<R>(image: &ClusterImage, then: impl FnOnce(&ReconcileTarget<'_>) -> R) -> R {
     let none = Settings::new();
+    // No syncer runs here, so records would never be committed otherwise.
+    let fixed = Settings::from([("log.write.caching".to_owned(), "true".to_owned())]);
     then(&ReconcileTarget {
         image,
-        layers: Layers { node: &none, cluster: &none, fixed: &none },
+        layers: Layers { node: &none, cluster: &none, fixed: &fixed },
         clock: &SystemClock::default(),
     })
 }

@@ -11,7 +11,6 @@ use crate::log::LogConfig;
 use crate::sim::servers::plan::Plan;
 use crate::sim::servers::run::start;
 use crate::sim::servers::world::World;
-use crate::types::Clock as _;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchBuilder, BatchOptions};
 
