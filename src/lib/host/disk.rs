@@ -1,6 +1,41 @@
-//! The speed and the free space of the disk. A simulation uses real files, and adds these faults.
+//! The speed, the free space and the syncs of the disk. A simulation uses real files, adds faults,
+//! and keeps track of what a power loss would leave.
 
+use std::fs::File;
 use std::io;
+
+#[cfg(test)]
+use super::simulated::disk::Scope;
+
+/// [`File::sync_all`], for a file or a directory.
+#[inline]
+pub fn sync_all(file: &File) -> io::Result<()> {
+    #[cfg(test)]
+    if let Some(machine) = super::simulated::current_machine() {
+        return machine.sync(Scope::One(file));
+    }
+    file.sync_all()
+}
+
+/// [`File::sync_data`].
+#[inline]
+pub fn sync_data(file: &File) -> io::Result<()> {
+    #[cfg(test)]
+    if let Some(machine) = super::simulated::current_machine() {
+        return machine.sync(Scope::One(file));
+    }
+    file.sync_data()
+}
+
+/// Calls `sync`, which syncs a whole file system. A simulation syncs its machine's disk instead.
+#[inline]
+pub fn sync_file_system(sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    #[cfg(test)]
+    if let Some(machine) = super::simulated::current_machine() {
+        return machine.sync(Scope::FileSystem);
+    }
+    sync()
+}
 
 /// Marks a place where a thread of its own has blocked on the disk. It takes time only in a
 /// simulation, which does its I/O in an instant.

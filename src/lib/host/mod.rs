@@ -1,5 +1,5 @@
 //! Everything that makes two runs of a broker or client differ: clocks, random numbers, the order
-//! of tasks, threads, sockets, and the speed and free space of the disk.
+//! of tasks, threads, sockets, and the speed, free space and syncs of the disk.
 //!
 //! In a normal build, each item is that of tokio or of the standard library. In unit tests, each
 //! first checks whether its thread runs a simulation, and then takes the outcome from the seed.

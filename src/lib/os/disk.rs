@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::durable::{is_out_of_files, replace, sync_folder};
 use super::make_private;
 use super::sys::{self, FileLength};
+use crate::host;
 
 /// A directory of named files. Writes are durable after `sync` or `replace`. A crash may lose or
 /// tear all others.
@@ -115,7 +116,7 @@ impl Disk for FolderDisk {
 
     fn sync(&mut self, name: &str) -> io::Result<()> {
         let open = self.file(name)?;
-        open.file.sync_data()?;
+        host::disk::sync_data(&open.file)?;
         if std::mem::take(&mut open.name_is_new) {
             retry_if_out_of_files(|| sync_folder(&self.dir))?;
         }

@@ -48,7 +48,7 @@ pub fn even_if_full(
     let mut file = OpenOptions::new().write(true).open(path)?;
     file.write_all(content)?;
     file.set_len(content.len() as u64)?;
-    file.sync_data()
+    host::disk::sync_data(&file)
 }
 
 /// Writes a temporary file and renames it, without syncing the directory. After a failure, nothing
@@ -60,7 +60,7 @@ pub(super) fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()>
     let mut file = File::create(&name)?;
     let mut written = file.write_all(content);
     if written.is_ok() && sync {
-        written = file.sync_all();
+        written = host::disk::sync_all(&file);
     }
     // A directory shared from Windows may not allow renaming an open file.
     drop(file);
@@ -123,10 +123,15 @@ pub(super) fn is_unsupported(error: &io::Error) -> bool {
 /// Syncs a directory, which makes created, renamed and removed entries durable. It does nothing on
 /// shared or network file systems that do not support this.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
-    match File::open(path)?.sync_all() {
+    match host::disk::sync_all(&File::open(path)?) {
         Err(error) if is_unsupported(&error) => Ok(()),
         synced => synced,
     }
+}
+
+/// Makes all files in the directory `path` durable. On Linux, it syncs their whole file system.
+pub fn sync_all(path: &Path) -> io::Result<()> {
+    host::disk::sync_file_system(|| sys::sync_all(path))
 }
 
 /// Removes a directory recursively. A missing directory is not an error.

@@ -148,7 +148,7 @@ impl LogFile {
     /// have dropped the dirty pages.
     pub fn sync(&self) -> io::Result<()> {
         let failed = self.sync_failed.read().unwrap_or_else(PoisonError::into_inner);
-        if let Err(error) = self.file.sync_data() {
+        if let Err(error) = host::disk::sync_data(&self.file) {
             failed.store(true, Ordering::Relaxed);
             return Err(error);
         }

@@ -30,7 +30,7 @@ pub use compat::*;
 pub use disk::{Disk, FolderDisk};
 pub use durable::{
     DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,
-    is_unwritable, read_optional, remove_tree, replace_file, sync_folder, write_file,
+    is_unwritable, read_optional, remove_tree, replace_file, sync_all, sync_folder, write_file,
 };
 pub use file::{
     FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile,
@@ -44,6 +44,5 @@ pub use permissions::{check_not_planted, make_private};
 pub use preallocate::FullLen;
 #[doc(inline)]
 pub use sys::{
-    accept_unpaced, boot_id, end_with_us, listen_again, mount_id, stop_listening, sync_all,
-    unsent_bytes,
+    accept_unpaced, boot_id, end_with_us, listen_again, mount_id, stop_listening, unsent_bytes,
 };

@@ -6,7 +6,7 @@ use std::fmt;
 /// The checked invariants. The numbers are those of ARCHITECTURE.md.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Invariant {
-    /// Acknowledged records survive, and every ISR member has all committed records.
+    /// Acknowledged records survive any power loss, and every ISR member has all committed records.
     Durability = 1,
     /// A committed record is the same on all replicas and never changes.
     LogMatching,
@@ -43,6 +43,10 @@ pub enum Invariant {
     SameMetadata,
     /// One node's slow or hung disk neither isolates a healthy node nor removes it from an ISR.
     Containment,
+    /// A coordinator confirms and shows only what is committed in its log.
+    CommittedState,
+    /// The records that a confirmed trim has deleted never return.
+    Trim,
 }
 
 /// The first check that failed in a run.

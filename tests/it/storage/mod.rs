@@ -6,5 +6,7 @@ mod damage;
 mod full_disk;
 mod journal;
 mod many_files;
+#[cfg(target_os = "linux")]
+mod power_loss;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod syscall_faults;

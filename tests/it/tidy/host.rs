@@ -45,6 +45,8 @@ const BANNED: &[(&str, &[&str])] = &[
         ],
     ),
     ("std::thread::spawn", &[]),
+    (".sync_all()", &[]),
+    (".sync_data()", &[]),
 ];
 
 /// Like [`BANNED`], for an item of a module of the standard library.

@@ -15,6 +15,8 @@ use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partition::Partition;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::FileOperation;
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
 use crate::log::{CheckpointReason, JournalError, JournalFrame, Log, SyncPlan, SyncPoint};
 use crate::types::{Clock as _, SystemClock};
@@ -100,6 +102,10 @@ impl Syncer {
             let (plan, requests_count) = partition.plan_sync(&mut round.frame, now);
             match plan {
                 Some(SyncPlan::Journal(point)) => {
+                    #[cfg(test)]
+                    if PlantedBug::AcknowledgedBeforeSync.is_planted() {
+                        partition.finish_sync(self.clock.tick(), Some(point));
+                    }
                     round.requests_count += requests_count;
                     round.journaled.push((partition, point));
                 }
@@ -180,6 +186,10 @@ impl Syncer {
         let table = self.partitions.table();
         let mut started = Vec::with_capacity(journaled.len());
         for tp in &journaled {
+            #[cfg(test)]
+            if PlantedBug::JournalRetiredEarly.is_planted() {
+                continue;
+            }
             let topic = table.topic(tp.topic.as_str());
             let partition = topic.and_then(|topic| topic.partition(tp.partition.get()));
             if let Some(partition) = partition

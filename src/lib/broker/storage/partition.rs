@@ -559,6 +559,14 @@ impl Drop for DriverGuard<'_> {
             activity::update(&mut self.driver);
             sync::update(&mut self.driver);
         }
+        #[cfg(test)]
+        if let Some(log) = self.log()
+            && log.tp().topic.as_str() == super::OFFSETS_TOPIC
+        {
+            let partition = log.tp().partition.get();
+            let offset = self.replica().high_watermark().get();
+            crate::host::simulated::probes::record_offsets_high_watermark(partition, offset);
+        }
     }
 }
 

@@ -14,6 +14,8 @@ use super::{CURRENT, elapsed, network, random_delay, scheduler};
 const START_SINCE_EPOCH: Duration = Duration::from_secs(4_102_444_800);
 /// How often a job checks whether a hung disk works again.
 const HUNG_DISK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The longest wait for the disk of a machine whose power is failing.
+const FAILING_LATENCY_MAX: Duration = Duration::from_millis(100);
 
 thread_local! {
     static MACHINES: RefCell<BTreeMap<Machine, MachineState>> =
@@ -40,6 +42,10 @@ pub struct MachineState {
     pub is_paused: bool,
     /// The machine responds to no packet.
     pub is_off: bool,
+    /// No task runs. See [`Machine::cut_power`].
+    pub has_lost_power: bool,
+    /// The power is about to be cut. The disk is slow, so that the cut finds writes under way.
+    pub is_power_failing: bool,
     /// The longest time for which a task that is ready may have to wait for the CPU.
     pub scheduling_delay_max: Duration,
     /// The longest time that a long computation takes.
@@ -51,6 +57,7 @@ pub struct MachineState {
     /// Appends to the metadata log hang.
     pub is_append_hung: bool,
     pub is_disk_full: bool,
+    pub fails_syncs: bool,
     kills_count: u32,
 }
 
@@ -124,17 +131,23 @@ impl Machine {
     }
 
     pub(in crate::host) async fn wait_for_disk(self) {
-        sleep_up_to(self.state().disk_latency_max).await;
+        sleep_up_to(self.disk_latency_max()).await;
         while self.state().is_disk_hung {
             tokio::time::sleep(HUNG_DISK_POLL_INTERVAL).await;
         }
     }
 
     pub(in crate::host) async fn wait_for_append(self) {
-        sleep_up_to(self.state().disk_latency_max).await;
+        sleep_up_to(self.disk_latency_max()).await;
         while self.state().is_append_hung {
             tokio::time::sleep(HUNG_DISK_POLL_INTERVAL).await;
         }
+    }
+
+    fn disk_latency_max(self) -> Duration {
+        let state = self.state();
+        let least = if state.is_power_failing { FAILING_LATENCY_MAX } else { Duration::ZERO };
+        state.disk_latency_max.max(least)
     }
 
     pub(in crate::host) async fn compute(self) {

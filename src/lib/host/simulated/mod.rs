@@ -4,6 +4,7 @@
 //! all tasks wait. The state of a simulation is in that thread's local variables. Other unit tests
 //! are therefore not affected, and get real sockets, threads and clocks.
 
+pub(super) mod disk;
 mod machine;
 pub mod network;
 pub mod probes;

@@ -1,8 +1,8 @@
-//! Hooks in production code that test the simulation itself: bugs that it must find, and rare
-//! branches that it must reach.
+//! Hooks in production code that test the simulation itself: bugs that it must find, rare
+//! branches that it must reach, and state that its checks cannot sample from outside.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A deliberate bug. A release had each of the first four.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,11 +21,24 @@ pub enum PlantedBug {
     GroupLogNotReplayed,
     /// A transaction completes as soon as one of its partitions has the marker.
     OneMarkerEnough,
+    /// A group coordinator responds as soon as it has appended its records.
+    CommitConfirmedEarly,
+    /// A new coordinator serves before its log is committed.
+    UncommittedLogServed,
+    /// DeleteRecords responds without storing the log start offset.
+    TrimNotStored,
+    /// Records count as synced once they are in a frame of the journal, before its sync.
+    AcknowledgedBeforeSync,
+    /// A checkpoint retires a file of the journal without flushing its partitions.
+    JournalRetiredEarly,
+    /// The journal ignores a failed sync.
+    FailedSyncIgnored,
 }
 
 thread_local! {
     static PLANTED: Cell<Option<PlantedBug>> = const { Cell::new(None) };
     static REACHED: RefCell<BTreeSet<Branch>> = const { RefCell::new(BTreeSet::new()) };
+    static HIGH_WATERMARKS: RefCell<BTreeMap<i32, i64>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 impl PlantedBug {
@@ -88,6 +101,10 @@ branches! {
     /// A node exited because the cluster had lost metadata that it has.
     MetadataDiverged,
     LogCompacted,
+    PowerCutInSync,
+    /// A power loss left only a part of a file's unsynced writes.
+    WriteTorn,
+    SyncFailed,
 }
 
 impl Branch {
@@ -99,4 +116,15 @@ impl Branch {
 /// Returns the branches that this thread's simulation has reached.
 pub fn reached() -> BTreeSet<Branch> {
     REACHED.with_borrow(BTreeSet::clone)
+}
+
+/// Records the high watermark of a replica of `__consumer_offsets`.
+pub fn record_offsets_high_watermark(partition: i32, offset: i64) {
+    let highest = offsets_high_watermark(partition).max(offset);
+    HIGH_WATERMARKS.with_borrow_mut(|all| all.insert(partition, highest));
+}
+
+/// Returns the highest high watermark that a partition of `__consumer_offsets` has ever had.
+pub fn offsets_high_watermark(partition: i32) -> i64 {
+    HIGH_WATERMARKS.with_borrow(|all| all.get(&partition).copied().unwrap_or(0))
 }

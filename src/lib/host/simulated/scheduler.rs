@@ -96,7 +96,8 @@ impl Scheduler {
 
     fn may_run(&self, id: TaskId) -> bool {
         let task = &self.tasks[&id];
-        task.waker.is_some() && !task.is_delayed && !task.process.machine.state().is_paused
+        let machine = task.process.machine.state();
+        task.waker.is_some() && !task.is_delayed && !machine.is_paused && !machine.has_lost_power
     }
 
     /// Gives the turn to a random ready task, unless one has it.

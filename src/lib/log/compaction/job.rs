@@ -23,6 +23,7 @@ use std::sync::Arc;
 
 use super::cleaner::{AbortedRanges, CleanRules, Cleaner, FOREVER_MS, KeyOffsets, LastOfProducer};
 use super::removal_offset::COMPACTION;
+use crate::host;
 use crate::log::error::io_at;
 use crate::log::file_op::FileOp;
 use crate::log::integrity::check::digest_of;
@@ -388,7 +389,7 @@ impl Compacted {
 fn sync_file(path: &Path) -> io::Result<()> {
     match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        file => file?.sync_all(),
+        file => host::disk::sync_all(&file?),
     }
 }
 

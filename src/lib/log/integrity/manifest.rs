@@ -22,6 +22,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use super::envelope;
+use crate::host;
 use crate::log::epochs::Epochs;
 use crate::log::error::io_at;
 use crate::log::file_op::FileOp;
@@ -260,7 +261,7 @@ impl Manifest {
                 file.set_len(text.len() as u64)?;
                 // Unlike a rename, this write is not ordered before the directory changes that
                 // follow.
-                file.sync_data()
+                host::disk::sync_data(&file)
             }
             written => written,
         }

@@ -20,6 +20,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::host;
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, sync_folder};
 use crate::types::files::JOURNALS;
 use crate::types::{Offset, TopicPartition};
@@ -282,6 +284,10 @@ impl JournalFile {
 
     fn write_and_sync(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
         let synced = self.file.write_at(position, bytes).and_then(|()| self.file.sync());
+        #[cfg(test)]
+        if synced.is_err() && PlantedBug::FailedSyncIgnored.is_planted() {
+            return Ok(());
+        }
         self.has_failed |= synced.is_err();
         synced
     }

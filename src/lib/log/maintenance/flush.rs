@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::host;
 use crate::log::segment::{FileKind, may_open_another};
 use crate::log::{Log, LogError, SyncPoint};
 use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
@@ -122,7 +123,7 @@ pub(in crate::log) fn sync_segment(dir: &Path, base: Offset) -> io::Result<()> {
 fn sync_file(path: &Path) -> io::Result<()> {
     match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        file => file?.sync_all(),
+        file => host::disk::sync_all(&file?),
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::removal::unique_sibling;
+use crate::host;
 use crate::log::segment::FileKind;
 use crate::log::{Log, ReadFrom};
 use crate::os::{disk_space, remove_tree, sync_folder};
@@ -85,5 +86,5 @@ fn copy_range(source: &Path, bytes: Range<u64>, target: &Path) -> io::Result<()>
     source.seek(SeekFrom::Start(bytes.start))?;
     let mut target = File::create(target)?;
     io::copy(&mut source.take(bytes.end - bytes.start), &mut target)?;
-    target.sync_data()
+    host::disk::sync_data(&target)
 }

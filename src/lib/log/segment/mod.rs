@@ -13,6 +13,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 
+use crate::host;
 use crate::log::error::ReadError;
 use crate::log::integrity::check::digest_of;
 use crate::log::integrity::health::Health;
@@ -865,5 +866,5 @@ fn copy_bytes(file: &LogFile, bytes_len: u64, to: &Path) -> io::Result<()> {
         io::Write::write_all(&mut copy, part)?;
         at += n as u64;
     }
-    copy.sync_data()
+    host::disk::sync_data(&copy)
 }

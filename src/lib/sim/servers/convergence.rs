@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
+use std::sync::Arc;
 
+use crate::broker::Partition;
 use crate::controller::ClusterImage;
 use crate::host::simulated::Machine;
 use crate::inspect;
@@ -12,6 +15,7 @@ use crate::wire::records::{BatchView, split_batches};
 
 use super::nodes::data_dir;
 use super::plan::machine_of;
+use super::workloads::trims;
 use super::world::World;
 
 /// The batches of one replica, by base offset.
@@ -97,29 +101,45 @@ pub fn check_files(world: &World) {
             topic.settings.get("cleanup.policy").is_some_and(|policy| policy == "compact");
         for index in 0..topic.partitions.len() {
             let name = format!("{}-{index}", topic.name);
-            let replicas = replicas_of(world, topic.name.as_str(), index);
-            let committed_end = high_watermark(world, &topic.name, index);
+            let open = open_replicas(world, &topic.name, index);
+            let committed_end = open.iter().map(|replica| replica.high_watermark().get()).max();
+            let start = if topic.name.as_str() == trims::TOPIC { highest_start(&open) } else { 0 };
+            let mut replicas = replicas_of(world, topic.name.as_str(), index);
+            // Each replica deletes trimmed segments at its own time.
+            for (_, batches) in &mut replicas {
+                batches.retain(|offset, _| *offset >= start);
+            }
             for (machine, batches) in &replicas {
                 check_order(world, &name, *machine, batches);
-                check_end(world, &name, *machine, batches, committed_end);
+                check_end(world, &name, *machine, batches, start..committed_end.unwrap_or(0));
                 compare(world, &name, &replicas[0], (*machine, batches), is_compacted);
             }
         }
     }
 }
 
-/// Returns the highest high watermark of a partition on any node.
-fn high_watermark(world: &World, topic: &TopicName, index: usize) -> i64 {
+fn open_replicas(world: &World, topic: &TopicName, index: usize) -> Vec<Arc<Partition>> {
     let partition = PartitionIndex::new(index as i32).expect("not negative");
     let tp = TopicPartition { topic: topic.clone(), partition };
     let nodes = world.plan.nodes().into_iter().filter_map(|machine| world.nodes.serving(machine));
-    let replicas = nodes.filter_map(|node| node.partition(&tp));
-    replicas.map(|replica| replica.high_watermark().get()).max().unwrap_or(0)
+    nodes.filter_map(|node| node.partition(&tp)).collect()
+}
+
+fn highest_start(replicas: &[Arc<Partition>]) -> i64 {
+    let starts = replicas.iter().filter_map(|replica| replica.with_log(|log| log.start().get()));
+    starts.max().unwrap_or(0)
 }
 
 /// An ISR member has all committed records.
-fn check_end(world: &World, name: &str, machine: Machine, batches: &Batches, committed_end: i64) {
-    let end = batches.values().last().map_or(0, |bytes| {
+fn check_end(
+    world: &World,
+    name: &str,
+    machine: Machine,
+    batches: &Batches,
+    committed: Range<i64>,
+) {
+    let committed_end = committed.end;
+    let end = batches.values().last().map_or(committed.start, |bytes| {
         let batch = BatchView::first(bytes).expect("was parsed before");
         batch.header().base_offset + i64::from(batch.header().last_offset_delta) + 1
     });

@@ -1,6 +1,8 @@
 //! The faults of machines, of the network and of requests. Each ends by itself, at the latest when
 //! the recovery begins. Only a stalled connection can last.
 
+mod power;
+
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -8,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::join;
 use tokio::time::Instant;
 
+use crate::client::GROUPS_TOPIC;
 use crate::fault::{FaultSpec, store};
 use crate::host::JoinSet;
 use crate::host::simulated::{Machine, MachineState, network};
@@ -55,7 +58,12 @@ pub enum Fault {
     ClockSkew,
     Restart,
     Crash,
+    /// A group coordinator is killed while its log waits for a follower whose disk hangs.
+    CoordinatorFailover,
     PowerLoss,
+    /// Several or all nodes lose their power at one instant.
+    Blackout,
+    FailedSyncs,
     /// One node restarts with an empty directory, while the others are healthy.
     ReplacedDisk,
     /// One node restarts from a backup, while the others are healthy.
@@ -74,7 +82,11 @@ impl Fault {
         Fault::SlowDisk,
         Fault::HungDisk,
     ];
-    pub const ALL: &[Fault] = &[
+    /// The faults that only syncs protect against.
+    pub const POWER: &[Fault] =
+        &[Fault::PowerLoss, Fault::Blackout, Fault::Blackout, Fault::FailedSyncs];
+    /// The faults that any plan can have.
+    pub const GENERAL: &[Fault] = &[
         Fault::Delay,
         Fault::StalledConnections,
         Fault::ResetConnections,
@@ -247,7 +259,10 @@ impl Injector {
                 let shutdown = choose(&[Shutdown::Killed, Shutdown::Killed, Shutdown::Vanished]);
                 self.restart(node, shutdown, duration).await;
             }
-            Fault::PowerLoss => self.restart(node, Shutdown::PowerLoss, duration).await,
+            Fault::CoordinatorFailover => self.fail_over_coordinator(duration).await,
+            Fault::PowerLoss => self.cut_power_of_one(node, duration).await,
+            Fault::Blackout => self.black_out(node, duration).await,
+            Fault::FailedSyncs => self.fail_syncs(node, duration).await,
             Fault::ReplacedDisk => self.replace_disk(node, duration).await,
             Fault::RestoredNode => self.restore_node(node, duration).await,
             Fault::RestoredCluster => self.restore_cluster().await,
@@ -399,6 +414,34 @@ impl Injector {
     async fn restart(&self, node: Machine, shutdown: Shutdown, duration: Duration) {
         let _outage = self.world.nodes.take_down(node, shutdown).await;
         self.world.sleep_during_faults(duration).await;
+    }
+
+    /// The next leader then has records that it cannot commit for a while.
+    async fn fail_over_coordinator(&self, duration: Duration) {
+        let Some(node) = self.world.nodes.most_current() else { return };
+        let image = node.image();
+        drop(node);
+        let Some(topic) = image.topic(GROUPS_TOPIC) else { return };
+        let mut pairs = Vec::new();
+        for partition in &topic.partitions {
+            let Some(leader) = partition.leader else { continue };
+            // The last replica is the least likely to be elected.
+            let follower = partition.replicas.iter().rfind(|id| **id != leader);
+            pairs.extend(follower.map(|follower| (machine_of(leader), machine_of(*follower))));
+        }
+        // A controller whose disk hangs elects no leader.
+        let mut pairs = shuffled(pairs);
+        pairs.sort_by_key(|(_, follower)| Some(*follower) == self.world.nodes.controller());
+        let Some(&(leader, follower)) = pairs.first() else { return };
+
+        let hanging = self.degrade(follower, Impact::Severe, duration, |state, on| {
+            state.is_disk_hung = on;
+        });
+        let killing = async {
+            self.world.sleep_during_faults(duration / 4).await;
+            self.restart(leader, Shutdown::Killed, duration / 2).await;
+        };
+        join(hanging, killing).await;
     }
 
     fn voters(&self) -> Option<BTreeSet<BrokerId>> {

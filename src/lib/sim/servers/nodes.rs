@@ -38,7 +38,7 @@ pub enum Shutdown {
     Killed,
     /// The machine disappears from the network, with its process.
     Vanished,
-    /// Like `Vanished`, and the node must then assume that it has lost unsynced data.
+    /// Like `Vanished`, and the disk keeps only a part of what was not synced.
     PowerLoss,
 }
 
@@ -68,6 +68,7 @@ struct OutageRequest {
 
 /// A node that is down. It starts again when this is dropped.
 pub struct Outage {
+    machine: Machine,
     data: PathBuf,
     _ends: oneshot::Sender<()>,
 }
@@ -125,6 +126,7 @@ impl Nodes {
 impl Outage {
     pub fn empty_directory(&self) {
         remove_tree(&self.data).expect("removes a directory");
+        self.machine.mount(&self.data);
     }
 
     pub fn back_up(&self) {
@@ -133,6 +135,7 @@ impl Outage {
 
     pub fn restore(&self) {
         replace_with_copy(&self.data, &self.data.with_extension("backup"));
+        self.machine.mount(&self.data);
     }
 }
 
@@ -144,15 +147,28 @@ pub fn data_dir(world: &World, machine: Machine) -> PathBuf {
 pub async fn keep_running(world: Arc<World>, machine: Machine) {
     let slot = &world.nodes.0[&machine];
     let mut requests = lock(&slot.receiver).take().expect("one task per node");
+    machine.mount(&data_dir(&world, machine));
     loop {
+        // A cut may have come while the node was down.
+        if machine.state().has_lost_power {
+            machine.crash().await;
+        }
+        machine.change(|state| {
+            state.is_off = false;
+            state.has_lost_power = false;
+        });
         lock(&slot.state).had_full_disk = machine.state().is_disk_full;
         let (stop, stopped) = oneshot::channel();
         let mut process = machine.spawn(serve(Arc::clone(&world), machine, stopped));
         let request = crate::host::select! {
             exit = &mut process => {
                 let _disturbance = world.disturbances.begin(machine, Impact::Severe);
-                crash(&world, machine, Shutdown::Killed).await;
-                handle_exit(&world, machine, &exit.expect("no panic").unwrap_or_default());
+                let reason = exit.expect("no panic").unwrap_or_default();
+                tracing::info!("node {} has exited: {reason}", machine.0);
+                let has_lost_power = crash(&world, machine, Shutdown::Killed).await;
+                if !has_lost_power {
+                    handle_exit(&world, machine, &reason);
+                }
                 sleep(millis(100..=1_000)).await;
                 continue;
             }
@@ -166,9 +182,9 @@ pub async fn keep_running(world: Arc<World>, machine: Machine) {
         crash(&world, machine, request.shutdown).await;
 
         let (ends, ended) = oneshot::channel();
-        let _ = request.begun.send(Outage { data: data_dir(&world, machine), _ends: ends });
+        let data = data_dir(&world, machine);
+        let _ = request.begun.send(Outage { machine, data, _ends: ends });
         let _ = ended.await;
-        machine.change(|state| state.is_off = false);
     }
 }
 
@@ -195,7 +211,11 @@ async fn stop_gracefully(
             world.violate(Invariant::Containment, details);
         }
     }
-    if let Ok(Ok(Some(reason))) = exit {
+    if let Ok(Ok(Some(reason))) = exit
+        && !machine.has_failed_sync()
+        && !machine.state().has_lost_power
+    {
+        tracing::info!("node {} has failed to stop: {reason}", machine.0);
         handle_exit(world, machine, &reason);
     }
 }
@@ -250,34 +270,37 @@ fn config_of(world: &World, machine: Machine) -> ServerConfig {
     }
 }
 
-/// Ends a node's process. Dropping its tasks runs destructors, which a real crash does not, so the
-/// node continues with a copy of its files from before.
-async fn crash(world: &World, machine: Machine, shutdown: Shutdown) {
+/// Ends a node's process, and returns whether its machine has lost power.
+///
+/// The node continues with a copy of its directory. Unless that is marked as trusted, its
+/// `klog-boot` does not match, as after a reboot.
+async fn crash(world: &World, machine: Machine, shutdown: Shutdown) -> bool {
+    // After a failed sync, the page cache has data that the disk will never get.
+    if shutdown == Shutdown::PowerLoss || machine.has_failed_sync() {
+        machine.cut_power();
+    }
     let data = data_dir(world, machine);
-    let copy = data.with_extension("crashed");
-    let is_complete = DataFolder::is_complete(&data) && shutdown != Shutdown::PowerLoss;
-    replace_with_copy(&copy, &data);
+    let has_lost_power = machine.state().has_lost_power;
+    let is_complete = DataFolder::is_complete(&data) && !has_lost_power;
 
     {
         let mut state = lock(&world.nodes.0[&machine].state);
         state.node = Weak::new();
         state.is_serving = false;
     }
-    if matches!(shutdown, Shutdown::Vanished | Shutdown::PowerLoss) {
+    if shutdown == Shutdown::Vanished {
         machine.change(|state| state.is_off = true);
     }
-    machine.kill().await;
+    machine.crash().await;
 
-    remove_tree(&data).expect("removes a directory");
-    fs::rename(&copy, &data).expect("renames a directory");
     if is_complete {
         DataFolder::trust_copy(&data).expect("writes a file");
     }
+    has_lost_power
 }
 
 /// Checks that the manual allows an exit, and does what it says.
 fn handle_exit(world: &World, machine: Machine, reason: &str) {
-    tracing::info!("node {} has exited: {reason}", machine.0);
     let data = data_dir(world, machine);
     let had_full_disk = lock(&world.nodes.0[&machine].state).had_full_disk;
     if Server::needs_restart(&data) && may_have_served_alone(world, machine) {
@@ -288,6 +311,7 @@ fn handle_exit(world: &World, machine: Machine, reason: &str) {
         let diverged = data.join(format!("{QUORUM}.diverged"));
         remove_tree(&diverged).expect("removes a directory");
         fs::rename(data.join(QUORUM), diverged).expect("renames a directory");
+        machine.mount(&data);
     } else if !(had_full_disk && reason.contains("No space left on device")) {
         world.violate(Invariant::NodesStayUp, format!("node {} exited: {reason}", machine.0));
     }

@@ -15,6 +15,7 @@ use super::workloads::Workload;
 /// More than any fault phase has time for.
 const INJECTIONS_COUNT: usize = 100;
 
+pub const OFFSETS_PARTITIONS_COUNT: i32 = 2;
 pub const CLIENT_PORT: u16 = 9092;
 pub const INTERNAL_PORT: u16 = 9093;
 
@@ -37,9 +38,9 @@ pub struct Plan {
     pub window_bytes: usize,
     /// The size of the metadata log that triggers a snapshot.
     pub snapshot_bytes: u64,
-    /// Whether every append is flushed before it is acknowledged.
-    pub flushes_appends: bool,
-    /// Broker settings of a script, which override all others.
+    /// Whether `log.write.caching` is set, so that only the replicas protect against a power loss.
+    pub caches_writes: bool,
+    /// Broker settings that override all others.
     pub settings: Settings,
 }
 
@@ -56,12 +57,8 @@ pub struct Timeouts {
 impl Plan {
     pub fn draw() -> Plan {
         let nodes_count = choose(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]);
-        let mut faults = subset(Fault::ALL, choose(&[5, 15, 30, 60]));
-        faults.push(choose(Fault::ALL));
-        // A power loss and a lost disk together may lose acknowledged records.
-        if faults.contains(&Fault::ReplacedDisk) || faults.contains(&Fault::RestoredNode) {
-            faults.retain(|fault| *fault != Fault::PowerLoss);
-        }
+        let mut faults = subset(Fault::GENERAL, choose(&[5, 15, 30, 60]));
+        faults.push(choose(Fault::GENERAL));
         let injections =
             (0..INJECTIONS_COUNT).map(|_| Injection::draw(choose(&faults), nodes_count)).collect();
         let lasting = Injection::draw_lasting(choose(Fault::LASTING), nodes_count);
@@ -89,7 +86,7 @@ impl Plan {
             group_protocol: choose(&[GroupProtocol::Classic, GroupProtocol::Consumer]),
             window_bytes: choose(&[4 << 10, 64 << 10, 4 << 20]),
             snapshot_bytes: choose(&[2 << 10, 20 << 20]),
-            flushes_appends: chance(20),
+            caches_writes: chance(20),
             settings: Settings::new(),
         };
 
@@ -101,8 +98,50 @@ impl Plan {
         }
         if chance(4) {
             plan.overload_controllers();
+            return plan;
+        }
+
+        plan.workloads.extend(subset(&[Workload::Commits, Workload::Trims], 35));
+        if plan.caches_writes || plan.injections.is_empty() {
+            return plan;
+        }
+        match number(1..=100) {
+            11..=65 => plan.add_power_faults(),
+            66..=75 => plan.fail_over_coordinators(),
+            _ => (),
         }
         plan
+    }
+
+    /// Replaces some or most of the faults with power losses and failed syncs.
+    fn add_power_faults(&mut self) {
+        let percent = choose(&[25, 75]);
+        for injection in &mut self.injections {
+            if chance(percent) {
+                *injection = Injection::draw(choose(Fault::POWER), self.nodes_count);
+            }
+        }
+        // The default is longer than a run.
+        let interval_ms = choose(&[1_000, 5_000, 60_000]).to_string();
+        self.settings.insert("log.flush.offset.checkpoint.interval.ms".to_owned(), interval_ms);
+    }
+
+    /// Replaces the faults with failovers of coordinators whose last records are not committed.
+    /// Mixed faults rarely cause those.
+    fn fail_over_coordinators(&mut self) {
+        self.nodes_count = 3;
+        self.voters_count = 3;
+        let duration = Duration::from_secs(2);
+        let draw = |_| Injection::draw_long(Fault::CoordinatorFailover, 3, duration);
+        self.injections = (0..INJECTIONS_COUNT).map(draw).collect();
+        self.faults_at_once = 1;
+        self.lasting = None;
+        self.operations = vec![Operation::PreferredElection];
+        // The follower must stay in the ISR until the new coordinator is asked.
+        self.timeouts.replica_lag = self.timeouts.replica_lag.max(duration);
+        if !self.workloads.contains(&Workload::Commits) {
+            self.workloads.push(Workload::Commits);
+        }
     }
 
     /// Replaces the faults with elections, during which one controller is slow to decide. It can
@@ -142,7 +181,7 @@ impl Plan {
             group_protocol: GroupProtocol::Classic,
             window_bytes: 4 << 20,
             snapshot_bytes: 20 << 20,
-            flushes_appends: false,
+            caches_writes: false,
             settings: Settings::new(),
         }
     }
@@ -151,9 +190,9 @@ impl Plan {
         let Plan {
             nodes_count, voters_count, partitions_count, window_bytes, snapshot_bytes, ..
         } = self;
-        let Plan { timeouts, operations, workloads, group_protocol, flushes_appends, .. } = self;
+        let Plan { timeouts, operations, workloads, group_protocol, caches_writes, .. } = self;
         tracing::info!(nodes_count, voters_count, partitions_count, window_bytes, snapshot_bytes);
-        tracing::info!(?operations, ?workloads, ?group_protocol, flushes_appends);
+        tracing::info!(?operations, ?workloads, ?group_protocol, caches_writes);
         tracing::info!("{timeouts:?}");
     }
 
@@ -185,7 +224,7 @@ impl Plan {
             ("leader.imbalance.check.interval.seconds", 7),
             ("default.replication.factor", self.replication_factor().into()),
             ("min.insync.replicas", self.min_in_sync().into()),
-            ("offsets.topic.num.partitions", 2),
+            ("offsets.topic.num.partitions", OFFSETS_PARTITIONS_COUNT as u64),
             ("offsets.topic.replication.factor", self.replication_factor().into()),
             ("transaction.state.log.num.partitions", 2),
             ("transaction.state.log.replication.factor", self.replication_factor().into()),
@@ -220,8 +259,14 @@ impl Plan {
             settings.insert(key.to_owned(), value.to_string());
         }
         settings.insert("auto.create.topics.enable".to_owned(), "false".to_owned());
-        if self.flushes_appends {
-            settings.insert("log.flush.interval.messages".to_owned(), "1".to_owned());
+        if self.caches_writes {
+            settings.insert("log.write.caching".to_owned(), "true".to_owned());
+        }
+        // Compaction would remove the first record of a commit that was retried. A year is more than
+        // any clock skew.
+        if self.workloads.contains(&Workload::Commits) {
+            let year_ms = 365 * 24 * 3_600_000_u64;
+            settings.insert("log.cleaner.min.compaction.lag.ms".to_owned(), year_ms.to_string());
         }
         settings.extend(self.settings.clone());
         settings

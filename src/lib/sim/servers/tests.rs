@@ -21,6 +21,12 @@ const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
     (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 243),
     (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 75),
     (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 86),
+    (PlantedBug::CommitConfirmedEarly, Invariant::CommittedState, 0),
+    (PlantedBug::UncommittedLogServed, Invariant::CommittedState, 0),
+    (PlantedBug::TrimNotStored, Invariant::Trim, 0),
+    (PlantedBug::AcknowledgedBeforeSync, Invariant::Durability, 0),
+    (PlantedBug::JournalRetiredEarly, Invariant::Durability, 0),
+    (PlantedBug::FailedSyncIgnored, Invariant::Durability, 0),
 ];
 /// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
 /// a seed plays out, but not its plan.

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -44,6 +44,7 @@ pub struct World {
     phase: watch::Sender<Phase>,
     violation: watch::Sender<Option<Violation>>,
     may_have_lost_data: AtomicBool,
+    blackouts_count: AtomicU32,
     clients_count: AtomicU8,
 }
 
@@ -58,6 +59,7 @@ impl World {
             phase: watch::Sender::new(Phase::Start),
             violation: watch::Sender::new(None),
             may_have_lost_data: AtomicBool::new(false),
+            blackouts_count: AtomicU32::new(0),
             clients_count: AtomicU8::new(0),
         }
     }
@@ -114,6 +116,15 @@ impl World {
 
     pub fn may_have_lost_data(&self) -> bool {
         self.may_have_lost_data.load(Ordering::Relaxed)
+    }
+
+    /// Records that all nodes are down at once. No leader of before can serve after that.
+    pub fn count_blackout(&self) {
+        self.blackouts_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn blackouts_count(&self) -> u32 {
+        self.blackouts_count.load(Ordering::Relaxed)
     }
 
     /// Returns whether a client's call that began at `started`, and has just ended, may have left

@@ -13,6 +13,8 @@ use crate::broker::storage::partition::{DeleteRecordsError, Partition, ReadBarri
 use crate::broker::storage::partitions::Topic;
 use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::log::FolderError;
 use crate::os::is_disk_full;
 use crate::types::Offset;
@@ -102,6 +104,10 @@ pub async fn handle(
 /// disk is not an error, because this request is how space is freed, and the offsets are then
 /// stored as marker files.
 async fn checkpoint(cx: &Context) -> Result<(), ErrorCode> {
+    #[cfg(test)]
+    if PlantedBug::TrimNotStored.is_planted() {
+        return Ok(());
+    }
     match cx.node.partitions.checkpoint_offsets().await {
         Some(FolderError::Io { source, .. }) if is_disk_full(&source) => Ok(()),
         Some(_) => Err(ErrorCode::KafkaStorageError),

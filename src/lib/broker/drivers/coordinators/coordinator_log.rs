@@ -10,6 +10,8 @@ use bytes::Bytes;
 use crate::broker::storage::partition::{Partition, PartitionReadError, WriteError, Written};
 use crate::broker::telemetry::notices::Notice;
 use crate::controller::ClusterImage;
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::log::{ReadError, ValidBatch};
 use crate::replica::{Acks, Outcome, ReplicaError};
 use crate::types::{Clock as _, LeaderEpoch, Offset, SystemClock, WallMs, limits};
@@ -114,6 +116,10 @@ impl CoordinatorLog {
     /// must be loaded. Records that are not committed must not become visible.
     pub async fn wait_until_committed(&self, clock: &SystemClock) -> bool {
         let Ok(offsets) = self.partition.marks(Some(self.leader_epoch)) else { return false };
+        #[cfg(test)]
+        if PlantedBug::UncommittedLogServed.is_planted() {
+            return true;
+        }
         while self.partition.high_watermark() < offsets.log_end {
             let tick = clock.tick();
             let deadline = tick.plus_ms(COMMIT_POLL_MS);

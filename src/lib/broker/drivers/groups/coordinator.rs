@@ -18,6 +18,8 @@ use crate::broker::telemetry::incidents::Incident;
 use crate::group::{
     AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket,
 };
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
 use crate::share::ShareGroups;
 use crate::types::{Clock as _, Tick};
@@ -331,6 +333,8 @@ impl Coordinator<GroupService> {
     ) -> Option<Event> {
         match self.log.append(&service.runtime, batch) {
             Ok(AppendStatus::Committed) => Some(Event::Committed(id)),
+            #[cfg(test)]
+            Ok(_) if PlantedBug::CommitConfirmedEarly.is_planted() => Some(Event::Committed(id)),
             Ok(AppendStatus::Pending(written)) => {
                 service.runtime.tasks.spawn(self.clone().finish(service.clone(), id, written));
                 None

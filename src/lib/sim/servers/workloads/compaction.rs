@@ -31,6 +31,7 @@ pub fn configs() -> BTreeMap<String, String> {
     let configs = [
         ("cleanup.policy", "compact"),
         ("segment.ms", "1000"),
+        ("min.compaction.lag.ms", "0"),
         ("min.cleanable.dirty.ratio", "0.01"),
         ("delete.retention.ms", choose(&["0", "2000"])),
     ];

@@ -4,21 +4,21 @@
 //! coordinator that has been replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 
 use tokio::time::{Instant, sleep};
 
 use crate::client::{
-    Assignor, Client, ClientError, CommittedOffset, Consumer, Event, Fetched, GROUPS_TOPIC,
-    InternalRecord, Isolation, OffsetReset, Position,
+    Assignor, Client, ClientError, CommittedOffset, Consumer, Event, Fetched, OffsetReset,
 };
 use crate::sim::report::Invariant;
 use crate::sim::servers::plan::{chance, choose, millis, number};
 use crate::sim::servers::world::{Phase, RETRY_BACKOFF, World, connect, lock, retry};
 use crate::types::{Offset, PartitionIndex};
 
-use super::{EVENTS, POLL_TIMEOUT, keys_of, on_own_machine, partitions_of, topic_name};
+use super::{
+    EVENTS, POLL_TIMEOUT, keys_of, on_own_machine, partitions_of, read_commits, topic_name,
+};
 
 const GROUP: &str = "readers";
 
@@ -52,7 +52,8 @@ pub async fn run(world: Arc<World>) {
 
     if !world.may_have_lost_data() {
         let commits = retry("read the commits", || read_commits(&client)).await;
-
+        let own = commits.into_iter().filter(|commit| commit.group == GROUP);
+        let commits: Vec<_> = own.map(|commit| (commit.partition, commit.offset)).collect();
         check(&world, &lock(&history), &commits);
     }
 }
@@ -161,38 +162,6 @@ async fn wait_until_caught_up(world: &World, client: &Client, history: &Mutex<Hi
     // After a loss, the committed offsets can be past the records that are written next.
     while is_behind() && !world.may_have_lost_data() {
         sleep(RETRY_BACKOFF).await;
-    }
-}
-
-/// Returns the group's commits in the order of the coordinator's log.
-async fn read_commits(client: &Client) -> Result<Vec<(PartitionIndex, Offset)>, ClientError> {
-    let partitions = partitions_of(GROUPS_TOPIC, 2);
-    // Another group's open transaction must not hide the commits after it.
-    let mut consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
-    let positions: Vec<_> = partitions.iter().map(|tp| (tp.clone(), Position::Earliest)).collect();
-    consumer.assign(&positions).await?;
-    let ends = consumer.end_offsets(&partitions).await?;
-    let mut commits = Vec::new();
-    while ends.iter().any(|(tp, end)| consumer.position(tp) < Some(*end)) {
-        let Some(Event::Records(fetched)) = consumer.poll(POLL_TIMEOUT).await? else { continue };
-        let _ = fetched.for_each(|record| {
-            commits.extend(commit_of(record.key, record.value));
-            ControlFlow::<()>::Continue(())
-        })?;
-    }
-    Ok(commits)
-}
-
-fn commit_of(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<(PartitionIndex, Offset)> {
-    let decoded =
-        InternalRecord::decode(GROUPS_TOPIC, false, key, value).expect("a valid record")?;
-    match decoded {
-        InternalRecord::Offset { group, partition, committed: Some(committed), .. }
-            if group == GROUP =>
-        {
-            Some((PartitionIndex::new(partition)?, Offset::new(committed.offset)?))
-        }
-        _ => None,
     }
 }
 

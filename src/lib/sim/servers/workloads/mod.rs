@@ -1,11 +1,13 @@
 //! The applications of a run. Each uses klog's client on machines of its own, works until the
 //! cluster has recovered, and then checks what it has seen against a fresh read.
 
+mod commits;
 mod compaction;
 mod group;
 mod records;
 mod share;
 mod transactions;
+pub mod trims;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -15,11 +17,13 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use crate::client::{
-    Client, ClientError, Consumer, ErrorCode, Event, Fetched, Isolation, NewTopic, Position,
+    Client, ClientError, Consumer, ErrorCode, Event, Fetched, GROUPS_TOPIC, InternalRecord,
+    Isolation, NewTopic, Position,
 };
 use crate::host;
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
+use super::plan::OFFSETS_PARTITIONS_COUNT;
 use super::world::{Phase, World, connect, retry};
 
 /// The topic that `records` writes, and that the groups read.
@@ -34,16 +38,27 @@ pub enum Workload {
     Transactions,
     ShareGroup,
     Compaction,
+    Commits,
+    Trims,
 }
 
 impl Workload {
-    /// `Records` always runs.
+    /// The workloads that are drawn with the faults. `Records` always runs.
     pub const OPTIONAL: &[Workload] =
         &[Workload::Group, Workload::Transactions, Workload::ShareGroup, Workload::Compaction];
 }
 
 /// The keys of a topic's records, by partition and offset.
 type Keys = BTreeMap<(PartitionIndex, Offset), String>;
+
+/// A committed offset in `__consumer_offsets`.
+struct Commit {
+    /// The partition and the offset of its record.
+    place: (PartitionIndex, Offset),
+    group: String,
+    partition: PartitionIndex,
+    offset: Offset,
+}
 
 pub async fn create_topics(world: &World) {
     let new_topic = |name: &str, partitions| NewTopic {
@@ -57,6 +72,9 @@ pub async fn create_topics(world: &World) {
     }
     if world.plan.workloads.contains(&Workload::Compaction) {
         topics.push(NewTopic { configs: compaction::configs(), ..new_topic(compaction::TOPIC, 1) });
+    }
+    if world.plan.workloads.contains(&Workload::Trims) {
+        topics.push(NewTopic { configs: trims::configs(), ..new_topic(trims::TOPIC, 1) });
     }
 
     let admin = world.connect().await.admin();
@@ -84,6 +102,8 @@ pub fn start(world: &Arc<World>) -> Vec<(&'static str, JoinHandle<()>)> {
             Workload::Group => ("the consumer group", host::spawn(group::run(world))),
             Workload::Transactions => ("the transactions", host::spawn(transactions::run(world))),
             Workload::ShareGroup => ("the share group", host::spawn(share::run(world))),
+            Workload::Commits => ("the commits", host::spawn(commits::run(world))),
+            Workload::Trims => ("the trims", host::spawn(trims::run(world))),
             Workload::Compaction => {
                 ("the compaction workload", host::spawn(compaction::run(world)))
             }
@@ -177,6 +197,41 @@ async fn read_all(world: &World, partitions: &[TopicPartition]) -> Keys {
         Ok(keys)
     };
     retry("read a topic", read).await
+}
+
+/// Returns the commits of all groups, in the order of each coordinator's log.
+async fn read_commits(client: &Client) -> Result<Vec<Commit>, ClientError> {
+    let partitions = partitions_of(GROUPS_TOPIC, OFFSETS_PARTITIONS_COUNT);
+    // An open transaction must not hide the commits after it.
+    let mut consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
+    let positions: Vec<_> = partitions.iter().map(|tp| (tp.clone(), Position::Earliest)).collect();
+    consumer.assign(&positions).await?;
+    let ends = consumer.end_offsets(&partitions).await?;
+    let mut commits = Vec::new();
+    while ends.iter().any(|(tp, end)| consumer.position(tp) < Some(*end)) {
+        let Some(Event::Records(fetched)) = consumer.poll(POLL_TIMEOUT).await? else { continue };
+        let _ = fetched.for_each(|record| {
+            let place = (fetched.tp().partition, record.offset);
+            commits.extend(commit_of(place, record.key, record.value));
+            ControlFlow::<()>::Continue(())
+        })?;
+    }
+    Ok(commits)
+}
+
+fn commit_of(
+    place: (PartitionIndex, Offset),
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+) -> Option<Commit> {
+    let decoded =
+        InternalRecord::decode(GROUPS_TOPIC, false, key, value).expect("a valid record")?;
+    let InternalRecord::Offset { group, partition, committed: Some(committed), .. } = decoded
+    else {
+        return None;
+    };
+    let partition = PartitionIndex::new(partition)?;
+    Some(Commit { place, group, partition, offset: Offset::new(committed.offset)? })
 }
 
 /// Runs `client` as the process of a new machine, and returns when it has finished.

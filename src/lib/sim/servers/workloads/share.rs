@@ -1,9 +1,10 @@
 //! A share group whose members come and go, and accept or release what they get.
 //!
 //! The client confirms acknowledgements only when a member closes without an error. A leader that
-//! has been replaced may deliver such a record again, so that is checked only after the recovery.
+//! has been replaced may deliver such a record again, so that is checked only after all nodes
+//! were down at once, and after the recovery.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use tokio::time::{Instant, sleep};
@@ -27,7 +28,8 @@ type Place = (PartitionIndex, Offset);
 #[derive(Default)]
 struct History {
     delivered: BTreeSet<Place>,
-    confirmed: BTreeSet<Place>,
+    /// The confirmed acceptances, each with the number of blackouts before it.
+    confirmed: BTreeMap<Place, u32>,
     is_done: bool,
 }
 
@@ -67,7 +69,7 @@ async fn check_no_redelivery(world: &World, history: &Mutex<History>) {
             continue;
         };
         for place in places_of(&records) {
-            if lock(history).confirmed.contains(&place) {
+            if lock(history).confirmed.contains_key(&place) {
                 let details = format!("{place:?} was delivered after its acceptance");
                 world.violate(Invariant::ShareAcceptance, details);
             }
@@ -79,8 +81,11 @@ async fn check_no_redelivery(world: &World, history: &Mutex<History>) {
 async fn member(world: Arc<World>, history: Arc<Mutex<History>>) {
     while !lock(&history).is_done {
         let client = world.connect().await;
-        match work(&client, &history).await {
-            Ok(accepted) => lock(&history).confirmed.extend(accepted),
+        match work(&world, &client, &history).await {
+            Ok(accepted) => {
+                let confirmed = accepted.into_iter().map(|place| (place, world.blackouts_count()));
+                lock(&history).confirmed.extend(confirmed);
+            }
             Err(error) => tracing::info!("the share consumer has failed: {error}"),
         }
         sleep(RETRY_BACKOFF).await;
@@ -88,7 +93,12 @@ async fn member(world: Arc<World>, history: Arc<Mutex<History>>) {
 }
 
 /// Is a member for a random time. Returns the records whose acceptance was confirmed.
-async fn work(client: &Client, history: &Mutex<History>) -> Result<Vec<Place>, ClientError> {
+async fn work(
+    world: &World,
+    client: &Client,
+    history: &Mutex<History>,
+) -> Result<Vec<Place>, ClientError> {
+    let blackouts_before = world.blackouts_count();
     let mut consumer = ShareConsumer::join(client, GROUP, &[topic_name(EVENTS)]).await?;
     let leaves_at = Instant::now() + millis(1_000..=5_000);
     let mut accepted = Vec::new();
@@ -97,6 +107,7 @@ async fn work(client: &Client, history: &Mutex<History>) -> Result<Vec<Place>, C
         match consumer.poll(RECORDS_PER_POLL_MAX, POLL_TIMEOUT).await? {
             Some(ShareEvent::Records(records)) => {
                 let places = places_of(&records);
+                check_not_revived(world, &places, blackouts_before, &lock(history));
                 lock(history).delivered.extend(&places);
                 if chance(10) {
                     consumer.acknowledge(records.deliveries(), AcknowledgeType::Release);
@@ -115,6 +126,16 @@ async fn work(client: &Client, history: &Mutex<History>) -> Result<Vec<Place>, C
     consumer.close().await?;
     accepted.retain(|(partition, _)| !unconfirmed.contains(partition));
     Ok(accepted)
+}
+
+/// A member that joined after a blackout gets no record whose acceptance was confirmed before it.
+fn check_not_revived(world: &World, places: &[Place], blackouts_before: u32, history: &History) {
+    for place in places {
+        if history.confirmed.get(place).is_some_and(|count| *count < blackouts_before) {
+            let details = format!("{place:?} was accepted, and delivered again after a blackout");
+            world.violate_data(Invariant::ShareAcceptance, details);
+        }
+    }
 }
 
 fn places_of(records: &ShareRecords) -> Vec<Place> {
