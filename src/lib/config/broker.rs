@@ -39,8 +39,9 @@ pub struct BrokerConfig {
     pub delete_topics: bool,
     /// The default partition count of a new topic.
     pub num_partitions: i32,
-    /// The default replication factor of a new topic.
-    pub default_replication_factor: i16,
+    /// The default replication factor of a new topic. If it is not set, it depends on the cluster's
+    /// size.
+    pub default_replication_factor: Option<i16>,
     /// The maximum size of a request.
     pub socket_request_bytes_max: usize,
     /// The total memory for large client requests that are being received.
@@ -354,7 +355,10 @@ impl BrokerConfig {
             auto_create_topics: is_on("auto.create.topics.enable"),
             delete_topics: is_on("delete.topic.enable"),
             num_partitions: int("num.partitions"),
-            default_replication_factor: short("default.replication.factor"),
+            default_replication_factor: layers
+                .fixed
+                .contains_key("default.replication.factor")
+                .then(|| short("default.replication.factor")),
             socket_request_bytes_max: count("socket.request.max.bytes"),
             queued_request_bytes_max: Some(count("queued.max.request.bytes"))
                 .filter(|bytes_max| *bytes_max > 0),

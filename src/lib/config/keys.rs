@@ -159,7 +159,7 @@ pub static KEYS: &[Key] = table! {
          record timestamps come from the producer (CreateTime) or the broker (LogAppendTime)."
     Topic "min.cleanable.dirty.ratio" Double = "0.5", Rule::Fraction, live < "log.cleaner.min.cleanable.ratio"; "Fraction of a log that must be uncompacted before compaction runs again."
     Topic "min.compaction.lag.ms" Long = "0", FROM_0, live < "log.cleaner.min.compaction.lag.ms"; "Minimum time before a record becomes eligible for compaction, in milliseconds."
-    Topic "min.insync.replicas" Int = "1", FROM_1, live < "min.insync.replicas"; "Minimum ISR size for a write with acks=all to succeed, capped at the replication factor."
+    Topic "min.insync.replicas" Int = "1", FROM_1, live < "min.insync.replicas"; "Minimum ISR size for a write with acks=all to succeed, capped at the replication factor. If it is not set at any level, it is 2 from three replicas on."
     Topic "preallocate" Boolean = "false", ANY, live < "log.preallocate"; "Whether to allocate a \
          segment's full size when it is created. Ignored. klog allocates space incrementally."
     Topic "remote.copy.lag.bytes" Long = "-1", FROM_NONE, live; "Bytes by which the upload of a \
@@ -241,7 +241,7 @@ pub static KEYS: &[Key] = table! {
          request type."
     Broker "cordoned.log.dirs" List = "", ANY, live; "Set to * or to the data directory to place \
          no new replicas on this broker. It cannot be a cluster-wide default."
-    Broker "default.replication.factor" Int = "1", FROM_1, fixed; "Replication factor for topics created without one."
+    Broker "default.replication.factor" Int = "1", FROM_1, fixed; "Replication factor for topics created without one. If it is not set, they get three replicas, or one per broker in a smaller cluster."
     Broker "delegation.token.secret.key" Password = null, ANY, fixed; "Secret key for delegation tokens. Ignored. klog does not support delegation tokens."
     Broker "delete.topic.enable" Boolean = "true", ANY, fixed; "Whether topics can be deleted."
     Broker "errors.deadletterqueue.auto.create.topics.enable" Boolean = "false", ANY, live; "Whether a share group's dead-letter topic is created if it is missing."
@@ -379,7 +379,7 @@ pub static KEYS: &[Key] = table! {
     Broker "metadata.log.max.record.bytes.between.snapshots" Long = "20971520", FROM_1, fixed; "Bytes of metadata log after which a snapshot replaces it."
     Broker "metric.reporters" List = "org.apache.kafka.common.metrics.JmxReporter", ANY, live; "Metrics reporter classes. Ignored. klog serves Prometheus metrics itself."
     Broker "min.insync.replicas" Int = "1", FROM_1, live; "Default for the topic config \
-         min.insync.replicas. If brokers start with different values, leader elections use the \
+         min.insync.replicas. If it is not set, that is 2 from three replicas on. If brokers start with different values, leader elections use the \
          lowest among a partition's replicas."
     Broker "node.id" Int = null, FROM_0, fixed; "ID of this node in the cluster."
     Broker "num.io.threads" Int = "8", FROM_1, live; "Number of request handler threads. Ignored. klog uses one thread per core, up to 16."

@@ -115,6 +115,12 @@ impl<'a> Layers<'a> {
         inherited.or_else(|| key.default.and_then(|text| key.check(text).ok()))
     }
 
+    /// Returns whether a topic's overrides `own`, or a broker config, set the topic key `name`.
+    pub(crate) fn is_set(&self, name: &str, own: &Settings) -> bool {
+        key(Scope::Topic, name)
+            .is_some_and(|key| self.own_entry(key, own).source != Source::Default)
+    }
+
     /// Describes a broker key with its source and synonyms.
     pub fn broker_entry(&self, key: &'static Key) -> Entry {
         let synonyms = self.synonyms(key, true);
@@ -155,6 +161,20 @@ impl Entry {
         let source = synonyms.first().map_or(Source::Default, |setting| setting.source);
         let value = if key.is_sensitive() { None } else { value.map(|value| value.to_string()) };
         Entry { key, value, source, synonyms }
+    }
+
+    /// Replaces the default of the key `name`, for a default that depends on the cluster.
+    pub(crate) fn with_default(mut self, name: &str, default: impl ToString) -> Entry {
+        if self.key.name != name {
+            return self;
+        }
+        if self.source == Source::Default {
+            self.value = Some(default.to_string());
+        }
+        for synonym in self.synonyms.iter_mut().filter(|it| it.source == Source::Default) {
+            synonym.value = Some(default.to_string());
+        }
+        self
     }
 }
 

@@ -117,8 +117,9 @@ pub struct TopicConfig {
     pub min_cleanable_dirty_ratio: f64,
     /// The minimum time that a record stays uncompacted.
     pub min_compaction_lag_ms: i64,
-    /// The minimum ISR size for a write with `acks=all`.
-    pub min_insync_replicas: u32,
+    /// The minimum ISR size for a write with `acks=all`. If it is not set, it depends on the
+    /// replication factor.
+    pub min_insync_replicas: Option<u32>,
     /// The size beyond which a partition's oldest segments are deleted.
     pub retention_bytes: Option<i64>,
     /// How long records are kept.
@@ -195,7 +196,9 @@ impl TopicConfig {
                 other => unreachable!("the ratio is a fraction, not {other:?}"),
             },
             min_compaction_lag_ms: number("min.compaction.lag.ms"),
-            min_insync_replicas: size("min.insync.replicas"),
+            min_insync_replicas: layers
+                .is_set("min.insync.replicas", own)
+                .then(|| size("min.insync.replicas")),
             retention_bytes: limit("retention.bytes"),
             retention_ms: limit("retention.ms"),
             segment_bytes: size("segment.bytes"),

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, TopicId, TopicName};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
 use super::command::Resource;
 use super::internal_topics::HeldMinIsr;
@@ -26,6 +26,15 @@ const RELEASED: &str = "released";
 pub(crate) enum QuorumRole {
     Voter,
     Observer,
+}
+
+/// A DeleteRecords request that not every replica has confirmed. Later trims compare as greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Trim {
+    /// The epoch of the leader that deleted the records.
+    pub leader_epoch: LeaderEpoch,
+    /// The new log start offset.
+    pub start: Offset,
 }
 
 /// One change of [`Annotations`].
@@ -47,6 +56,7 @@ pub(crate) enum Annotation {
     ReservedTopicId(TopicId, TopicName),
     /// The leader epoch that a partition's last unclean election began.
     UncleanEpoch(TopicId, PartitionIndex, LeaderEpoch),
+    Trim(TopicId, PartitionIndex, Trim),
     /// `None` releases the config.
     HeldMinIsr(TopicId, Option<HeldMinIsr>),
 }
@@ -73,6 +83,9 @@ impl Annotation {
             }
             Annotation::UncleanEpoch(id, index, epoch) => {
                 (format!("klog.unclean/{index}/{id}"), epoch.to_string())
+            }
+            Annotation::Trim(id, index, Trim { leader_epoch, start }) => {
+                (format!("klog.trim/{index}/{id}"), format!("{leader_epoch}/{start}"))
             }
             Annotation::HeldMinIsr(id, held) => (
                 format!("klog.min.isr/{id}"),
@@ -129,6 +142,14 @@ impl Annotation {
                     LeaderEpoch::new(epoch.parse().ok()?)?,
                 ))
             }
+            ("klog.trim", trim) => {
+                let (index, id) = subject.split_once('/')?;
+                let index = PartitionIndex::new(index.parse().ok()?)?;
+                let (epoch, start) = trim.split_once('/')?;
+                let leader_epoch = LeaderEpoch::new(epoch.parse().ok()?)?;
+                let start = Offset::new(start.parse().ok()?)?;
+                Some(Annotation::Trim(TopicId::parse(id)?, index, Trim { leader_epoch, start }))
+            }
             ("klog.min.isr", RELEASED) => {
                 Some(Annotation::HeldMinIsr(TopicId::parse(subject)?, None))
             }
@@ -156,6 +177,7 @@ pub(crate) struct Annotations {
     pub restore_epoch: LeaderEpoch,
     pub reserved_topic_ids: Arc<VecDeque<(TopicId, TopicName)>>,
     unclean_epochs: Arc<BTreeMap<TopicId, BTreeMap<PartitionIndex, LeaderEpoch>>>,
+    trims: Arc<BTreeMap<TopicId, BTreeMap<PartitionIndex, Trim>>>,
     pub held_min_isr: BTreeMap<TopicId, HeldMinIsr>,
 }
 
@@ -170,6 +192,11 @@ impl Annotations {
         self.unclean_epochs.get(&topic)?.get(&index).copied()
     }
 
+    /// Returns the partition's last trim that not every replica had confirmed.
+    pub(crate) fn trim(&self, topic: TopicId, index: PartitionIndex) -> Option<Trim> {
+        self.trims.get(&topic)?.get(&index).copied()
+    }
+
     pub(super) fn apply(&mut self, annotation: Annotation) {
         match annotation {
             Annotation::DeletedTopic(id, name) => {
@@ -180,6 +207,9 @@ impl Annotations {
                 }
                 if self.unclean_epochs.contains_key(&id) {
                     Arc::make_mut(&mut self.unclean_epochs).remove(&id);
+                }
+                if self.trims.contains_key(&id) {
+                    Arc::make_mut(&mut self.trims).remove(&id);
                 }
                 self.held_min_isr.remove(&id);
 
@@ -202,6 +232,9 @@ impl Annotations {
             }
             Annotation::UncleanEpoch(id, index, epoch) => {
                 Arc::make_mut(&mut self.unclean_epochs).entry(id).or_default().insert(index, epoch);
+            }
+            Annotation::Trim(id, index, trim) => {
+                Arc::make_mut(&mut self.trims).entry(id).or_default().insert(index, trim);
             }
             Annotation::HeldMinIsr(id, Some(held)) => _ = self.held_min_isr.insert(id, held),
             Annotation::HeldMinIsr(id, None) => _ = self.held_min_isr.remove(&id),
@@ -232,11 +265,15 @@ impl Annotations {
         let unclean = self.unclean_epochs.iter().flat_map(|(id, all)| {
             all.iter().map(|(index, epoch)| Annotation::UncleanEpoch(*id, *index, *epoch))
         });
+        let trims = self.trims.iter().flat_map(|(id, all)| {
+            all.iter().map(|(index, trim)| Annotation::Trim(*id, *index, *trim))
+        });
         let held =
             self.held_min_isr.iter().map(|(id, held)| Annotation::HeldMinIsr(*id, Some(*held)));
 
         deleted
             .chain(unclean)
+            .chain(trims)
             .chain(held)
             .chain(limits)
             .chain(cordons)

@@ -68,6 +68,7 @@ pub(super) fn register(
         internal: registration.internal.clone(),
         rack: registration.rack.clone(),
         min_in_sync: registration.min_in_sync,
+        has_default_min_isr: registration.has_default_min_isr,
     };
     let epoch = broker.epoch;
     if current != Some(&broker) {
@@ -76,10 +77,8 @@ pub(super) fn register(
 
     if !is_clean {
         demote_replicas(image, registration, cx, records);
-    } else if let LogCondition::Short(affected) | LogCondition::Bare(affected) = &registration.logs
-    {
-        let has_waited = same_process.is_some_and(Broker::is_active);
-        demote_reported_replicas(image, registration, affected, has_waited, cx, records);
+    } else if let LogCondition::Short(affected) = &registration.logs {
+        demote_reported_replicas(image, id, affected, cx, records);
     }
     Ok(epoch)
 }
@@ -108,17 +107,14 @@ fn demote_replicas(
     });
 }
 
-/// Changes the partitions whose logs a running broker has reported as truncated or empty.
-/// `has_waited` means that the broker repeats the report while it is active.
+/// Changes the partitions whose logs a running broker has reported as truncated.
 fn demote_reported_replicas(
     image: &ClusterImage,
-    registration: &Registration,
+    id: BrokerId,
     affected: &[(TopicId, PartitionIndex)],
-    has_waited: bool,
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) {
-    let id = registration.broker;
     let elector = Elector::new(image, cx);
     for &(topic, index) in affected {
         let Some(topic) = image.topic_by_id(topic) else { continue };
@@ -128,18 +124,7 @@ fn demote_reported_replicas(
             continue;
         }
 
-        let next = match registration.logs {
-            LogCondition::Bare(_) if has_waited => change_for_empty_log(current, id)
-                .map(|next| next.replace_absent_successor(id, &elector)),
-            LogCondition::Bare(_) => {
-                change_for_empty_log(current, id).map(|next| next.hand_over_to_successor(id))
-            }
-            LogCondition::Whole(_)
-            | LogCondition::Unsure
-            | LogCondition::Gone
-            | LogCondition::Short(_) => mark_lost_records(current, id),
-        };
-        let Some(next) = next else { continue };
+        let Some(next) = mark_lost_records(current, id) else { continue };
         if let Some(partition) = next.build(&elector, elector.config_of(topic)) {
             records.push(Record::Partition { topic: topic.id, index, partition });
         }
@@ -163,13 +148,6 @@ fn has_intact_logs(broker: &Broker, logs: &LogCondition) -> bool {
 /// partition has a leader: the same failure may have hit the leader, which is not fenced yet.
 fn mark_lost_records(partition: &Partition, id: BrokerId) -> Option<PartitionChange<'_>> {
     partition.replicas.contains(&id).then(|| PartitionChange::new(partition).mark_lost_records(id))
-}
-
-/// Starts a change for a partition whose log is empty on broker `id`. Returns `None` if the broker
-/// is in the ISR or ELR. It then has all committed records, so the partition has none.
-fn change_for_empty_log(partition: &Partition, id: BrokerId) -> Option<PartitionChange<'_>> {
-    let is_unsure = !partition.isr.contains(&id) && !partition.elr.contains(&id);
-    (is_unsure && partition.replicas.contains(&id)).then(|| PartitionChange::new(partition))
 }
 
 /// Decides UnfenceBroker.

@@ -10,17 +10,14 @@
 //! | The first replica that qualifies | In the ISR and active | |
 //! | The current leader, while it shuts down | In the ISR and not fenced | |
 //! | The first replica that qualifies | In the ELR and active | It becomes the only ISR member |
-//! | The last known leader, or its successor | Active, and ISR and ELR are empty | It is marked as recovering |
-//! | The active replica with the best log | The change is an unclean election (`unclean.rs`) | It is marked as recovering; records may be lost |
+//! | The only replica | The last known leader, and active | It is marked as recovering |
+//! | The active replica with the best log | The logs were compared (`unclean.rs`) | It is marked as recovering; records may be lost |
 //! | None | | The partition is offline |
-//!
-//! A *successor* replaces a last known leader whose log is empty. Electing that leader would make
-//! all followers truncate their logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{self, Key, Layers, Scope, Settings, Value};
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _, PartitionIndex};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, default_min_isr};
 
 use super::command::Resource;
 use super::contacts::Liveness;
@@ -36,8 +33,9 @@ static NONE: Settings = Settings::new();
 pub(super) struct Elector<'a> {
     layers: Layers<'a>,
     min_in_sync: &'static Key,
-    /// The static `min.insync.replicas` of each broker.
-    static_min_isr: BTreeMap<BrokerId, usize>,
+    /// The static `min.insync.replicas` of each broker, or `None` if it follows the replication
+    /// factor.
+    static_min_isr: BTreeMap<BrokerId, Option<usize>>,
     unclean: &'static Key,
     /// The brokers that are not fenced.
     alive: BTreeSet<BrokerId>,
@@ -62,17 +60,18 @@ impl<'a> Elector<'a> {
         let ids_where = |predicate: fn(&Broker) -> bool| {
             image.brokers().filter(|broker| predicate(broker)).map(|broker| broker.id).collect()
         };
+        let layers =
+            Layers { node: &NONE, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed };
+        // A broker that does not report its value is assumed to have the controller's.
+        let assumed = configured_min_isr(&layers, key("min.insync.replicas"), &NONE);
+        let static_min_isr = |broker: &Broker| {
+            let value = broker.min_in_sync.and_then(|min| usize::try_from(min).ok());
+            (broker.id, (!broker.has_default_min_isr).then_some(value.unwrap_or(assumed)))
+        };
         Elector {
-            layers: Layers {
-                node: &NONE,
-                cluster: image.settings(&Resource::Cluster),
-                fixed: cx.fixed,
-            },
+            layers,
             min_in_sync: key("min.insync.replicas"),
-            static_min_isr: image
-                .brokers()
-                .filter_map(|broker| Some((broker.id, usize::try_from(broker.min_in_sync?).ok()?)))
-                .collect_map(),
+            static_min_isr: image.brokers().map(static_min_isr).collect_map(),
             unclean: key("unclean.leader.election.enable"),
             alive: ids_where(|broker| !broker.fenced),
             active: ids_where(Broker::is_active),
@@ -110,7 +109,7 @@ impl<'a> Elector<'a> {
     }
 
     pub(super) fn config_of(&self, topic: &Topic) -> ElectionConfig {
-        let min = self.configured_min_isr(&topic.settings);
+        let min = configured_min_isr(&self.layers, self.min_in_sync, &topic.settings);
         let uses_static_min_isr = [&topic.settings, self.layers.cluster]
             .iter()
             .all(|set| !set.contains_key(self.min_in_sync.name));
@@ -118,31 +117,28 @@ impl<'a> Elector<'a> {
         ElectionConfig { min_in_sync: min, uses_static_min_isr, unclean }
     }
 
-    fn configured_min_isr(&self, topic_settings: &Settings) -> usize {
-        match self.layers.own(self.min_in_sync, topic_settings) {
-            Some(Value::Number(n)) => usize::try_from(n).unwrap_or(1),
-            other => unreachable!("min.insync.replicas is a number, not {other:?}"),
-        }
-    }
-
-    /// Returns the highest `min.insync.replicas` that any broker applies to a topic that sets none.
+    /// Returns the highest `min.insync.replicas` that any broker is configured to apply to a topic
+    /// that sets none.
     pub(super) fn default_min_isr(&self) -> usize {
-        let configured = self.configured_min_isr(&NONE);
+        let configured = configured_min_isr(&self.layers, self.min_in_sync, &NONE);
         if self.layers.cluster.contains_key(self.min_in_sync.name) {
             return configured;
         }
-        self.static_min_isr.values().copied().fold(configured, usize::max)
+        self.static_min_isr.values().flatten().copied().fold(configured, usize::max)
     }
 
-    /// Returns the smallest ISR with which any of `replicas`, as leader, would commit records. From
-    /// that size on, ELR members fall behind.
-    fn effective_min_isr(&self, config: ElectionConfig, replicas: &[BrokerId]) -> usize {
-        let configured = config.min_in_sync.min(replicas.len());
+    /// Returns the smallest ISR with which any replica, as leader, would commit records. From that
+    /// size on, ELR members fall behind.
+    fn effective_min_isr(&self, config: ElectionConfig, partition: &Partition) -> usize {
+        let replicas = &partition.replicas;
         if !config.uses_static_min_isr {
-            return configured;
+            return config.min_in_sync.min(replicas.len());
         }
-        let static_values = replicas.iter().filter_map(|id| self.static_min_isr.get(id).copied());
-        static_values.fold(configured, usize::min)
+        let default = default_min_isr(partition.replication_factor()) as usize;
+        let value_of = |id| {
+            self.static_min_isr.get(id).map_or(config.min_in_sync, |set| set.unwrap_or(default))
+        };
+        replicas.iter().map(value_of).fold(replicas.len(), usize::min)
     }
 
     /// Calls `step` for every partition, completes each change that it returns, and appends the
@@ -166,6 +162,13 @@ impl<'a> Elector<'a> {
             }
         }
         records.len() - before
+    }
+}
+
+fn configured_min_isr(layers: &Layers<'_>, key: &'static Key, topic_settings: &Settings) -> usize {
+    match layers.own(key, topic_settings) {
+        Some(Value::Number(n)) => usize::try_from(n).unwrap_or(1),
+        other => unreachable!("min.insync.replicas is a number, not {other:?}"),
     }
 }
 
@@ -224,8 +227,8 @@ impl<'a> PartitionChange<'a> {
     /// lead soon as any other member.
     ///
     /// The remaining members become the only ones that can be elected. After an outage, a member
-    /// that has not been heard from may never return. Keeping a member is safe, because nothing is
-    /// committed without it.
+    /// that has not been heard from may never return, and one that is starting may have lost its
+    /// logs. Keeping a member is safe, because nothing is committed without it.
     pub(super) fn shrink_isr(
         mut self,
         elector: &Elector<'_>,
@@ -248,7 +251,7 @@ impl<'a> PartitionChange<'a> {
     /// leader.
     ///
     /// Its log is no longer assumed to be empty, because a volume may have been mounted or a backup
-    /// restored since. If the log is still empty, the broker reports that next.
+    /// restored since.
     pub(super) fn mark_lost_records(mut self, id: BrokerId) -> PartitionChange<'a> {
         self.target.bare.retain(|other| *other != id);
         self.target.emptied.retain(|other| *other != id);
@@ -265,56 +268,6 @@ impl<'a> PartitionChange<'a> {
         self.target.emptied.retain(|other| *other != id);
         self.target.emptied.push(id);
         self.mark_unverified(id)
-    }
-
-    /// Handles a broker's report that its log is empty. If it is the last known leader, the best
-    /// other replica becomes its successor, because electing the empty log would truncate all
-    /// others. Nothing changes if all other logs are known to be empty too.
-    pub(super) fn hand_over_to_successor(mut self, id: BrokerId) -> PartitionChange<'a> {
-        if self.target.last_known_elr.contains(&id) {
-            let Some(successor) = self.successor_candidates().find(|other| *other != id) else {
-                return self;
-            };
-            self.set_successor(successor);
-        }
-        self.mark_empty(id)
-    }
-
-    /// Replaces a successor that did not return in time with the best active replica, or else with
-    /// `id`, whose log is empty. A last known leader that may still have records is never replaced.
-    pub(super) fn replace_absent_successor(
-        mut self,
-        id: BrokerId,
-        elector: &Elector<'_>,
-    ) -> PartitionChange<'a> {
-        if self.current.heir().is_some() && self.target.elr.is_empty() {
-            let best = self
-                .successor_candidates()
-                .find(|other| elector.active.contains(other))
-                .unwrap_or(id);
-            self.set_successor(best);
-        }
-        self
-    }
-
-    /// Makes `id` the successor (see [`Partition::heir`]): the only last known ELR member, and no
-    /// longer one of `emptied`.
-    fn set_successor(&mut self, id: BrokerId) {
-        self.target.emptied.retain(|other| *other != id);
-        self.target.last_known_elr = vec![id];
-    }
-
-    /// Returns the replicas that may hold records, best first. Those with no known loss come first,
-    /// starting with the last to leave the ISR.
-    fn successor_candidates(&self) -> impl Iterator<Item = BrokerId> {
-        let intact = self.by_last_in_sync().filter(|id| !self.target.emptied.contains(id));
-        intact.chain(
-            self.target
-                .emptied
-                .iter()
-                .copied()
-                .filter(|id| self.target.replicas.contains(id) && !self.target.bare.contains(id)),
-        )
     }
 
     /// Returns the replicas, starting with the one that left the ISR last. May repeat a replica.
@@ -372,7 +325,7 @@ impl<'a> PartitionChange<'a> {
         config: ElectionConfig,
     ) -> Option<Partition> {
         self.complete_reassignment();
-        self.update_elr(elector.effective_min_isr(config, &self.target.replicas));
+        self.update_elr(elector.effective_min_isr(config, &self.target));
         self.elect_leader(elector);
         // A leader from outside the ISR may be the only replica that the reassignment waits for. No
         // ISR change would follow.
@@ -436,9 +389,7 @@ impl<'a> PartitionChange<'a> {
     /// Adds replicas that leave an undersized ISR to the ELR. They keep all committed records,
     /// because nothing is committed until the ISR recovers.
     ///
-    /// Also updates the last known ELR, and clears both lists once the ISR is large enough. If the
-    /// successor (see [`Partition::heir`]) dropped out, chooses another and removes it from
-    /// `emptied`.
+    /// Also updates the last known ELR, and clears both lists once the ISR is large enough.
     fn update_elr(&mut self, min_in_sync: usize) {
         let target = &mut self.target;
         if target.isr.len() >= min_in_sync {
@@ -461,14 +412,6 @@ impl<'a> PartitionChange<'a> {
         target
             .last_known_elr
             .retain(|id| target.replicas.contains(id) && !target.emptied.contains(id));
-        // If the successor dropped out, choose the next candidate, or else the original last
-        // leader.
-        if target.last_known_elr.is_empty() && self.current.heir().is_some() {
-            let next = self.successor_candidates().chain(self.by_last_in_sync()).next();
-            if let Some(next) = next {
-                self.set_successor(next);
-            }
-        }
     }
 
     /// Returns the active replicas, starting with the one that the metadata suggests has the most
@@ -520,19 +463,16 @@ impl<'a> PartitionChange<'a> {
             return;
         }
 
-        let is_known =
-            |id: &BrokerId| target.last_known_elr.contains(id) && elector.active.contains(id);
-        let has_no_eligible = target.isr.is_empty() && target.elr.is_empty();
-        let last_known = if has_no_eligible { first(&is_known) } else { None };
-        target.leader = last_known.or(unclean_candidate);
+        let last_known = target.last_known_leader();
+        let only_replica =
+            last_known.filter(|id| target.replicas == [*id] && elector.active.contains(id));
+        target.leader = only_replica.or(unclean_candidate);
         if let Some(leader) = target.leader {
             target.isr = vec![leader];
             target.elr.clear();
             target.last_known_elr.clear();
-            // `emptied` describes losses relative to the last leader's log, so clear it if another
-            // replica is elected. A successor that is named and elected in one step keeps the list,
-            // because the last leader has only just reported its empty log.
-            if last_known.is_none() || self.current.heir().is_some() {
+            // `emptied` describes losses relative to the last leader's log.
+            if last_known != Some(leader) {
                 target.emptied.clear();
             }
             target.recovering = true;

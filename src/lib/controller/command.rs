@@ -171,14 +171,6 @@ pub enum LogCondition {
     ///
     /// A broker reports this by registering again after it has opened its logs.
     Short(Vec<(TopicId, PartitionIndex)>),
-    /// Empty: these partitions have no records, possibly because of a power failure. If the broker
-    /// is the last known leader of one, the controller names another replica to be elected in its
-    /// place.
-    ///
-    /// A broker reports this by registering again after it has opened its logs. If it repeats the
-    /// report while it is unfenced, the controller stops waiting for that replica and chooses among
-    /// the active ones.
-    Bare(Vec<(TopicId, PartitionIndex)>),
 }
 
 /// The parameters of a broker registration.
@@ -201,6 +193,8 @@ pub struct Registration {
     /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does
     /// not report it.
     pub min_in_sync: Option<u32>,
+    /// See [`super::Broker::has_default_min_isr`].
+    pub has_default_min_isr: bool,
 }
 
 /// Identifies one registration of a broker. Commands with a stale epoch are rejected.
@@ -250,7 +244,7 @@ pub enum Election {
 /// The replication factor of a new topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replication {
-    /// `default.replication.factor`.
+    /// `default.replication.factor` if it is set, and otherwise at most three.
     Default,
     /// This factor. Creation fails if there are fewer brokers.
     Exactly(i16),

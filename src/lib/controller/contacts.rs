@@ -23,9 +23,10 @@ pub(crate) struct Contact {
 /// The evidence that a broker can lead soon, weakest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Liveness {
-    /// The controller has no connection to it.
-    Unreachable,
-    /// A process responds, but it is starting, stopping or fenced.
+    /// The controller has no connection to it, or only to a process that is starting. That process
+    /// may yet report that it has lost its logs.
+    Unknown,
+    /// The registered process has served and still responds, but it is stopping or fenced.
     Reachable,
     /// The registered process responds and is active.
     Serving,
@@ -42,12 +43,15 @@ impl Contacts {
     }
 
     pub(crate) fn liveness(&self, broker: &Broker) -> Liveness {
-        match self.0.get(&broker.id).filter(|contact| contact.is_connected) {
-            None => Liveness::Unreachable,
-            Some(contact) if contact.incarnation == broker.incarnation && broker.is_active() => {
-                Liveness::Serving
-            }
-            Some(_) => Liveness::Reachable,
+        let responds = self.0.get(&broker.id).is_some_and(|contact| {
+            contact.is_connected && contact.incarnation == broker.incarnation
+        });
+        if responds && broker.is_active() {
+            Liveness::Serving
+        } else if responds && broker.has_served() {
+            Liveness::Reachable
+        } else {
+            Liveness::Unknown
         }
     }
 
@@ -73,7 +77,6 @@ impl Contacts {
     pub(crate) fn may_be_starting(&self, broker: &Broker) -> bool {
         let was_seen =
             self.0.get(&broker.id).is_some_and(|contact| contact.incarnation == broker.incarnation);
-        let has_served = broker.served_epoch == Some(broker.epoch);
-        broker.fenced && !(was_seen && has_served)
+        broker.fenced && !(was_seen && broker.has_served())
     }
 }

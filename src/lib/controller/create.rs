@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
 use crate::types::{
-    BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, Placement, TopicName, limits,
+    BrokerId, CollectMap as _, DEFAULT_REPLICATION_FACTOR, OrderBy as _, PartitionIndex, Placement,
+    TopicName, limits,
 };
 
 use super::capacity::Capacity;
@@ -319,11 +320,13 @@ fn place_new(
     // Count fenced and expected brokers too, so that a temporary outage does not lower the
     // replication factor.
     let nodes = placement.nodes_count() - capacity.cordoned_count();
+    let size = i16::try_from(nodes.saturating_add(cx.coming_count).max(1)).unwrap_or(i16::MAX);
     let requested_factor = match topic.replication {
-        Replication::Default => cx.config.default_replication_factor,
+        Replication::Default => {
+            cx.config.default_replication_factor.unwrap_or(DEFAULT_REPLICATION_FACTOR.min(size))
+        }
         Replication::Exactly(count) => count,
-        Replication::AtMost(count) => count
-            .min(i16::try_from(nodes.saturating_add(cx.coming_count).max(1)).unwrap_or(i16::MAX)),
+        Replication::AtMost(count) => count.min(size),
     };
     let replicas_count = usize::try_from(requested_factor)
         .ok()

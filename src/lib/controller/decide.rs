@@ -74,8 +74,7 @@ pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<
 }
 
 /// Like [`decide`], for a controller that knows which brokers it can reach. It leaves the elections
-/// that `unclean.leader.election.enable` allows to the caller, which first asks the replicas for
-/// their logs.
+/// from outside the ISR and ELR to the caller, which first asks the replicas for their logs.
 pub(crate) fn decide_with_contacts(
     image: &ClusterImage,
     command: &Command,

@@ -16,7 +16,7 @@ use super::error::ControllerError;
 use super::image::{ClusterImage, Partition, Topic};
 use super::record::Record;
 use super::reply::Elected;
-use super::unclean::LogReports;
+use super::unclean::{LogReports, may_discard_records};
 
 pub(super) type ReportsByPartition<'a> = BTreeMap<(TopicId, PartitionIndex), &'a LogReports>;
 
@@ -42,7 +42,7 @@ pub(super) fn leaders(
         })?;
         let reports = reports.get(&(topic.id, index)).copied().unwrap_or(&no_reports);
         let partition = elect(&elector, topic, current, election, reports)?;
-        if election == Election::Unclean && partition.leader.is_some() {
+        if election == Election::Unclean && may_discard_records(current, reports) {
             records.push(
                 Annotation::UncleanEpoch(topic.id, index, partition.leader_epoch).to_record(),
             );
@@ -151,7 +151,9 @@ pub(super) fn after_config_change(
             name == "min.insync.replicas"
         }
         Record::Broker(broker) => {
-            image.broker(broker.id).and_then(|before| before.min_in_sync) != broker.min_in_sync
+            let before = image.broker(broker.id);
+            before.and_then(|before| before.min_in_sync) != broker.min_in_sync
+                || before.is_some_and(|it| it.has_default_min_isr != broker.has_default_min_isr)
         }
         _ => false,
     };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::config::Settings;
 use crate::types::{
-    BrokerEpoch, BrokerId, Host, LeaderEpoch, PartitionIndex, Placement, ProducerId, TopicId,
-    TopicName, Uuid,
+    BrokerEpoch, BrokerId, DEFAULT_REPLICATION_FACTOR, Host, LeaderEpoch, PartitionIndex,
+    Placement, ProducerId, TopicId, TopicName, Uuid,
 };
 
 use super::access::Access;
@@ -44,12 +44,20 @@ pub struct Broker {
     /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does
     /// not report it.
     pub min_in_sync: Option<u32>,
+    /// Whether its static config leaves `min.insync.replicas` to the replication factor. klog 0.1
+    /// ignores this, and assumes `min_in_sync`, which is then the lowest default.
+    pub has_default_min_isr: bool,
 }
 
 impl Broker {
     /// Whether it may become leader and join an ISR.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
+    }
+
+    /// Whether its current process has been unfenced.
+    pub(super) fn has_served(&self) -> bool {
+        self.served_epoch == Some(self.epoch)
     }
 
     /// Returns an active broker without addresses.
@@ -67,6 +75,7 @@ impl Broker {
             internal: None,
             rack: None,
             min_in_sync: None,
+            has_default_min_isr: false,
         }
     }
 }
@@ -81,9 +90,8 @@ pub struct Partition {
     /// The eligible leader replicas (KIP-966). They left the ISR while it was below
     /// `min.insync.replicas`, so they still hold all committed records.
     pub elr: Vec<BrokerId>,
-    /// The last known leader from when the ISR and ELR became empty, which is elected if no other
-    /// replica can be. If that leader's log is empty, this holds the replica to elect in its place
-    /// (see [`Partition::heir`]).
+    /// The last member of the ISR, once that is empty. It had every committed record, but may have
+    /// lost those that were not synced.
     pub last_known_elr: Vec<BrokerId>,
     /// The former ISR members, the most recently removed first.
     pub left: Vec<BrokerId>,
@@ -118,12 +126,17 @@ impl Partition {
         self.replicas.contains(&id) && !self.isr.contains(&id) && !self.adding.contains(&id)
     }
 
-    /// Returns the *successor*: the replica that is to be elected in place of a last known leader
-    /// whose log is empty. `None` once it is elected.
-    pub fn heir(&self) -> Option<BrokerId> {
-        let gave_way = self.isr.is_empty()
-            && self.left.first().is_some_and(|last| self.emptied.contains(last));
-        if gave_way { self.last_known_elr.first().copied() } else { None }
+    /// Returns the number of replicas before or after the reassignment in progress, whichever is
+    /// lower. The default of `min.insync.replicas` follows it, so no write waits for a new replica.
+    pub(crate) fn replication_factor(&self) -> usize {
+        self.replicas.len().saturating_sub(self.adding.len().max(self.removing.len()))
+    }
+
+    /// Returns the last known leader, if no replica is certain to have all committed records. The
+    /// next leader is that replica, or one whose log continues its log.
+    pub(crate) fn last_known_leader(&self) -> Option<BrokerId> {
+        let has_eligible = !self.isr.is_empty() || !self.elr.is_empty();
+        if has_eligible { None } else { self.last_known_elr.first().copied() }
     }
 
     /// Returns a copy with the next partition epoch.
@@ -152,6 +165,11 @@ impl Topic {
     /// Returns a partition by index.
     pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
         self.partitions.get(usize::try_from(index.get()).ok()?).map(Arc::as_ref)
+    }
+
+    /// Returns the lowest replication factor of its partitions.
+    pub(crate) fn replication_factor(&self) -> usize {
+        self.partitions.iter().map(|partition| partition.replication_factor()).min().unwrap_or(0)
     }
 
     /// Returns the number of partitions.
@@ -198,6 +216,12 @@ impl ClusterImage {
                 .flat_map(|topic| &topic.partitions)
                 .map(|partition| &partition.replicas[..]),
         )
+    }
+
+    /// Returns the replication factor of a new topic, if no config sets it.
+    pub(crate) fn default_replication_factor(&self) -> i16 {
+        let count = self.brokers().filter(|broker| !self.is_cordoned(broker.id)).count();
+        i16::try_from(count).unwrap_or(i16::MAX).clamp(1, DEFAULT_REPLICATION_FACTOR)
     }
 
     /// Returns a registered broker.

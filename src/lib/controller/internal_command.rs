@@ -1,10 +1,11 @@
-//! Commands that only the broker issues, and that cannot be rejected. They are separate because a
-//! new variant of the public `Command` would be a breaking change.
+//! Commands that only the broker issues. They are separate because a new
+//! variant of the public `Command` would be a breaking change.
 
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, ProducerId, TopicId, limits};
 
-use super::annotations::Annotation;
+use super::annotations::{Annotation, Trim};
 use super::decide::{Decision, DecisionContext};
+use super::error::ControllerError;
 use super::image::{ClusterImage, Partition};
 use super::record::Record;
 use super::reply::Reply;
@@ -20,6 +21,8 @@ pub(crate) enum InternalCommand {
     /// latest leader epoch. Raises the leader epochs above those, and skips the producer ids that
     /// the logs may contain: a new producer's records would be taken for duplicates.
     RecoverLogs(BrokerId, Vec<(TopicId, PartitionIndex, LeaderEpoch)>),
+    /// Stores trims for the partitions' later leaders. Fails if a leader epoch has ended.
+    RecordTrims(Vec<(TopicId, PartitionIndex, Trim)>),
     /// Commits an entry without records. A node that receives it is alive and has caught up.
     Barrier,
     ElectUncleanly(UncleanElection),
@@ -49,11 +52,30 @@ impl InternalCommand {
                     .chain(next.map(|next| Record::ProducerIds { next }))
                     .collect()
             }
+            InternalCommand::RecordTrims(trims) => return record_trims(image, trims),
             InternalCommand::Barrier => Vec::new(),
             InternalCommand::ElectUncleanly(election) => return election.decide(image, cx),
         };
         Decision { records, reply: Reply::Broker(Ok(())) }
     }
+}
+
+fn record_trims(image: &ClusterImage, trims: &[(TopicId, PartitionIndex, Trim)]) -> Decision {
+    let mut records = Vec::new();
+    let mut result = Ok(());
+    for &(id, index, trim) in trims {
+        let Some(partition) = image.topic_by_id(id).and_then(|topic| topic.partition(index)) else {
+            continue;
+        };
+        // A leader applies the trim when it is elected. The client must retry with the new one.
+        if trim.leader_epoch != partition.leader_epoch {
+            let now = partition.leader_epoch;
+            result = Err(ControllerError::FencedLeaderEpoch { given: trim.leader_epoch, now });
+        } else if image.annotations().trim(id, index) < Some(trim) {
+            records.push(Annotation::Trim(id, index, trim).to_record());
+        }
+    }
+    Decision { records, reply: Reply::Broker(result) }
 }
 
 /// Raises the leader epoch above `used`, and ranks the broker's log below those of the kept history

@@ -40,7 +40,7 @@ mod tests;
 mod unclean;
 
 pub use access::{Access, CredentialChange, CredentialError, QuotaChange, SaltedPassword};
-pub(crate) use annotations::{Annotation, QuorumRole};
+pub(crate) use annotations::{Annotation, QuorumRole, Trim};
 pub use command::{
     Assignment, BrokerRef, Command, ConfigChange, ConfigUpdate, Election, IsrChange, LogCondition,
     NewPartitions, NewTopic, Operation, Reassignment, Registration, Replication, RequestAttempt,

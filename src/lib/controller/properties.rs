@@ -117,6 +117,7 @@ impl Run {
             internal: None,
             rack: None,
             min_in_sync: None,
+            has_default_min_isr: false,
         };
         self.decide(&Command::RegisterBroker(registration))
     }

@@ -153,6 +153,7 @@ message! {
         served_epoch: i64 => 0..; tag 6; default -1,
         min_in_sync: i32 => 0..; tag 7,
         listeners: Vec<ListenerBody> => 0..; tag 8,
+        has_default_min_isr: bool => 0..; tag 9,
     }
     ListenerBody { name: String => 0.., host: String => 0.., port: u16 => 0.. }
     RemoveBrokerBody { id: i32 => 0.. }
@@ -384,6 +385,7 @@ fn broker_body(broker: &Broker) -> BrokerBody {
         listeners: broker.listeners.iter().map(listener).collect(),
         rack: broker.rack.clone(),
         min_in_sync: broker.min_in_sync.unwrap_or(0).cast_signed(),
+        has_default_min_isr: broker.has_default_min_isr,
         epoch: broker.epoch.get(),
         served_epoch: broker.served_epoch.map_or(-1, BrokerEpoch::get),
         incarnation: broker.incarnation,
@@ -416,6 +418,7 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
         internal: address(body.internal_host, body.internal_port)?,
         rack: body.rack,
         min_in_sync: u32::try_from(body.min_in_sync).ok().filter(|min| *min > 0),
+        has_default_min_isr: body.has_default_min_isr,
     }))
 }
 
@@ -569,6 +572,7 @@ mod tests {
             internal: None,
             rack: None,
             min_in_sync: None,
+            has_default_min_isr: false,
         };
         check(&Record::Broker(plain.clone()));
         check(&Record::Broker(Broker {
@@ -587,6 +591,7 @@ mod tests {
             internal: Some(("b.example".to_owned(), 1)),
             rack: Some("r".to_owned()),
             min_in_sync: Some(2),
+            has_default_min_isr: true,
         }));
         check(&Record::RemoveBroker { id });
         check(&Record::Topic { name: TopicName::new("t").expect("a name"), id: topic });

@@ -443,8 +443,9 @@ impl Harness {
     ///
     /// - `clean`: the logs are intact. `empty`: the disk is new. `of=4`: the logs are from broker
     ///   epoch 4.
-    /// - `short=t`, `bare=t`: partition 0 of topic `t` lacks records, or is empty.
-    /// - `alone`: there is no internal listener. `min=2`: the static `min.insync.replicas`.
+    /// - `short=t`: partition 0 of topic `t` lacks records.
+    /// - `alone`: there is no internal listener. `min=2`: the static `min.insync.replicas`,
+    ///   which `min=default` leaves to the replication factor.
     /// - Any other second word is the rack.
     fn registration(&self, words: &[&str]) -> Registration {
         let named = |name: &str| words[1..].iter().find_map(|word| word.strip_prefix(name));
@@ -465,7 +466,6 @@ impl Harness {
             logs: match self.image.broker(broker) {
                 _ if words.contains(&"empty") => LogCondition::Gone,
                 _ if named("short=").is_some() => LogCondition::Short(first_of(named("short="))),
-                _ if named("bare=").is_some() => LogCondition::Bare(first_of(named("bare="))),
                 _ if named("of=").is_some() => LogCondition::Whole(
                     BrokerEpoch::new(named("of=").map_or(0, number)).expect("an epoch"),
                 ),
@@ -476,7 +476,8 @@ impl Harness {
             advertised: None,
             internal: (!words.contains(&"alone")).then(|| (format!("n{broker}"), 9093)),
             rack: rack.map(str::to_owned),
-            min_in_sync: named("min=").map(number),
+            min_in_sync: named("min=").map(|min| if min == "default" { 1 } else { number(min) }),
+            has_default_min_isr: named("min=") == Some("default"),
         }
     }
 

@@ -1,8 +1,14 @@
-//! Decides unclean leader elections from the replicas' reports about their logs.
+//! Elects leaders from outside the ISR and the eligible leader replicas (ELR), by the replicas'
+//! reports about their logs.
 //!
-//! The metadata does not say how long a log is, so no other command elects uncleanly. A partition
-//! goes offline first, which also stops its logs from changing. The controller's node then surveys
-//! the active replicas, and submits an [`UncleanElection`] with their reports.
+//! The metadata does not say how long a log is, so no other command does that. A partition goes
+//! offline first, which also stops its logs from changing. The controller's node then surveys the
+//! active replicas, and submits an [`UncleanElection`] with their reports.
+//!
+//! | The last known leader | Election | Candidates |
+//! |---|---|---|
+//! | Is active, and has lost at most its unsynced records | Automatic: a *recovery* | That replica, and those whose logs continue its log |
+//! | Otherwise | By request, or by `unclean.leader.election.enable` | All active replicas |
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +20,7 @@ use super::command::{BrokerRef, Election};
 use super::contacts::{Contacts, Liveness};
 use super::decide::{Decision, DecisionContext};
 use super::elect;
-use super::image::{ClusterImage, Partition, Topic};
+use super::image::{ClusterImage, Partition};
 use super::record::Record;
 use super::reply::Reply;
 
@@ -25,13 +31,13 @@ pub(crate) struct UncleanElection {
     pub surveys: Vec<Survey>,
 }
 
-/// Who has accepted the loss of records.
+/// What causes an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Trigger {
     /// An ElectLeaders request for these topic names and partition indexes, or for all partitions.
     Request(Option<Vec<(String, i32)>>),
-    /// `unclean.leader.election.enable`.
-    Config,
+    /// A recovery, or `unclean.leader.election.enable`.
+    Automatic,
 }
 
 /// A partition that has no leader although it has active replicas.
@@ -56,13 +62,15 @@ pub(crate) struct Survey {
 pub(crate) type LogReports = BTreeMap<BrokerId, LogReport>;
 
 /// The state of a candidate's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LogReport {
     /// The broker is unreachable, or could not open the log.
     Unavailable,
     Open {
         /// The leader epoch of the last record, if there is one.
         last_epoch: Option<LeaderEpoch>,
+        /// The newest leader epochs with their start offsets, oldest first. klog 0.1.3 reports none.
+        epochs: Vec<(LeaderEpoch, Offset)>,
         end: Offset,
         /// Whether some records are known to be corrupt or missing.
         is_damaged: bool,
@@ -96,36 +104,39 @@ impl UncleanElection {
                 Reply::Elected(results)
             }
             Trigger::Request(_) => Reply::Broker(Ok(())),
-            Trigger::Config => {
-                elect_where_enabled(image, &reports, cx, &mut records);
+            Trigger::Automatic => {
+                elect_automatically(image, &reports, cx, &mut records);
                 Reply::Broker(Ok(()))
             }
         };
         Decision { records, reply }
     }
 
-    /// Returns the records of the elections that the configs allow, judging the replicas by the
+    /// Returns the records of the automatic elections, judging the replicas by the
     /// metadata alone.
     pub(super) fn without_reports(image: &ClusterImage, cx: &DecisionContext<'_>) -> Vec<Record> {
-        let offline = Trigger::Config.select(image);
+        let offline = Trigger::Automatic.select(image);
         let surveys = offline
             .into_iter()
             .map(|partition| Survey { partition, reports: LogReports::new() })
             .collect();
-        UncleanElection { trigger: Trigger::Config, surveys }.decide(image, cx).records
+        UncleanElection { trigger: Trigger::Automatic, surveys }.decide(image, cx).records
     }
 }
 
-fn elect_where_enabled(
+fn elect_automatically(
     image: &ClusterImage,
     reports: &elect::ReportsByPartition<'_>,
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) {
     let elector = Elector::new(image, cx);
-    let is_enabled = |topic: &&std::sync::Arc<Topic>| elector.config_of(topic).is_unclean();
-    let named = reports.keys().filter_map(|(id, index)| {
-        Some((image.topic_by_id(*id).filter(is_enabled)?.name.to_string(), index.get()))
+    let named = reports.iter().filter_map(|((id, index), reports)| {
+        let topic = image.topic_by_id(*id)?;
+        let is_recovery = recovery_base(topic.partition(*index)?, reports)
+            .is_some_and(|base| elector.is_active(base));
+        let is_allowed = is_recovery || elector.config_of(topic).is_unclean();
+        is_allowed.then(|| (topic.name.to_string(), index.get()))
     });
     elect::leaders(
         image,
@@ -145,7 +156,7 @@ impl Trigger {
             Trigger::Request(Some(named)) => {
                 Some(named.iter().map(|(topic, index)| (topic.as_str(), *index)).collect())
             }
-            Trigger::Request(None) | Trigger::Config => None,
+            Trigger::Request(None) | Trigger::Automatic => None,
         };
 
         let mut selected = Vec::new();
@@ -191,6 +202,18 @@ impl OfflinePartition {
         if eligible.is_empty() { partition.last_known_elr.clone() } else { eligible }
     }
 
+    /// Whether the last known leader is a candidate, so that the election needs nobody's consent.
+    pub(crate) fn is_recoverable(&self, image: &ClusterImage) -> bool {
+        let last = self.state(image).and_then(Partition::last_known_leader);
+        self.candidates.iter().any(|candidate| Some(candidate.broker) == last)
+    }
+
+    /// Whether every registered replica is a candidate.
+    pub(crate) fn has_all_replicas(&self, image: &ClusterImage) -> bool {
+        let replicas = self.state(image).into_iter().flat_map(|state| &state.replicas);
+        replicas.filter(|id| image.broker(**id).is_some()).count() == self.candidates.len()
+    }
+
     fn state<'a>(&self, image: &'a ClusterImage) -> Option<&'a Partition> {
         image.topic_by_id(self.topic)?.partition(self.index)
     }
@@ -213,6 +236,37 @@ impl Survey {
             .any(|candidate| !self.reports.contains_key(&candidate.broker));
         !(is_starting || is_silent || (needs_reports && lacks_report))
     }
+
+    /// Returns the registered replicas whose logs could not be compared.
+    pub(crate) fn missing_replicas(&self, image: &ClusterImage) -> Vec<BrokerId> {
+        let Some(state) = self.partition.state(image) else { return Vec::new() };
+        let is_missing =
+            |id: &BrokerId| image.broker(*id).is_some() && !is_open(&self.reports, *id);
+        state.replicas.iter().copied().filter(is_missing).collect()
+    }
+
+    /// Whether a recovery can elect a leader with these reports.
+    pub(crate) fn allows_recovery(&self, image: &ClusterImage) -> bool {
+        self.partition
+            .state(image)
+            .is_some_and(|state| recovery_base(state, &self.reports).is_some())
+    }
+}
+
+/// Returns the last known leader, unless its log is unavailable.
+fn recovery_base(partition: &Partition, reports: &LogReports) -> Option<BrokerId> {
+    partition.last_known_leader().filter(|id| reports.get(id) != Some(&LogReport::Unavailable))
+}
+
+fn is_open(reports: &LogReports, id: BrokerId) -> bool {
+    matches!(reports.get(&id), Some(LogReport::Open { .. }))
+}
+
+/// Whether a replica may have committed records that the elected leader lacks. Only a recovery that
+/// has compared all logs rules that out.
+pub(super) fn may_discard_records(partition: &Partition, reports: &LogReports) -> bool {
+    partition.last_known_leader().is_none()
+        || !partition.replicas.iter().all(|id| is_open(reports, *id))
 }
 
 /// Returns the candidate with the most complete intact log. `candidates` is ordered by what the
@@ -225,14 +279,38 @@ pub(super) fn choose_leader(
     candidates: &[BrokerId],
     reports: &LogReports,
 ) -> Option<BrokerId> {
-    let rank_of = |id: &BrokerId| {
-        reports.get(id).map(|report| Rank::of(*report, partition.bare.contains(id)))
-    };
+    let rank_of =
+        |id: &BrokerId| reports.get(id).map(|report| Rank::of(report, partition.bare.contains(id)));
+    if let Some(base) = recovery_base(partition, reports).filter(|id| candidates.contains(id)) {
+        let continues_base = |id: &BrokerId| {
+            let logs = reports.get(id).zip(reports.get(&base));
+            !partition.bare.contains(id) && logs.is_some_and(|(log, base)| log.continues(base))
+        };
+        let others = candidates.iter().copied().filter(continues_base);
+        return std::iter::once(base).chain(others).min_by_key(|id| Reverse(rank_of(id)));
+    }
+
     let likeliest = candidates.iter().find(|id| rank_of(id).is_none_or(|rank| rank.has_records));
     if let Some(unreported) = likeliest.filter(|id| !reports.contains_key(id)) {
         return Some(*unreported);
     }
     candidates.iter().min_by_key(|id| Reverse(rank_of(id))).copied()
+}
+
+impl LogReport {
+    /// Whether this log has every record of `base` that it has not deleted.
+    ///
+    /// A newer last epoch does not prove that. A leader that wrote records and failed at once has
+    /// one, and its successor may then have committed older records at the same offsets.
+    fn continues(&self, base: &LogReport) -> bool {
+        let LogReport::Open { epochs, end, .. } = self else { return false };
+        let LogReport::Open { last_epoch: base_epoch, end: base_end, .. } = base else {
+            return false;
+        };
+        let at_base_end = epochs.iter().rfind(|(_, start)| start < base_end);
+        let differs = at_base_end.zip(*base_epoch).is_some_and(|((own, _), base)| *own != base);
+        end >= base_end && !differs
+    }
 }
 
 /// The order of reported logs. The fields are compared from the top, and the greatest log leads.
@@ -249,10 +327,10 @@ struct Rank {
 }
 
 impl Rank {
-    fn of(report: LogReport, is_bare: bool) -> Rank {
-        match report {
+    fn of(report: &LogReport, is_bare: bool) -> Rank {
+        match *report {
             LogReport::Unavailable => Rank::default(),
-            LogReport::Open { last_epoch, end, is_damaged } => Rank {
+            LogReport::Open { last_epoch, end, is_damaged, .. } => Rank {
                 is_open: true,
                 has_records: last_epoch.is_some(),
                 is_from_this_history: !is_bare,

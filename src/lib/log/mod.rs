@@ -278,6 +278,11 @@ impl Log {
         self.epochs.end_of(epoch, self.end)
     }
 
+    /// Returns each leader epoch with its start offset, oldest first.
+    pub(crate) fn epoch_starts(&self) -> impl Iterator<Item = (LeaderEpoch, Offset)> {
+        self.epochs.iter()
+    }
+
     /// Returns the leader epoch of the record at `offset`.
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.epochs.at(offset)

@@ -99,6 +99,7 @@ pub(crate) fn assignment_of(
         isr: isr.collect(),
         replicas: partition.replicas.iter().copied().collect(),
         removing: partition.removing.iter().copied().collect(),
+        replication_factor: partition.replication_factor(),
         eligible: partition
             .replicas
             .iter()

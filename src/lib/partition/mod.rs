@@ -12,6 +12,7 @@
 //! | no replica keeps a record whose tombstone or marker it can no longer fetch | `compaction.rs` |
 //! | a record is committed only once it is on the leader's disk | `sync.rs` |
 //! | only the leader applies retention | `maintenance.rs` |
+//! | a leader deletes the records of a trim that it missed | `trim.rs` |
 //! | a replica acts on the leader and ISR that the controller committed | `metadata.rs` |
 
 mod append;
@@ -25,6 +26,7 @@ pub(crate) mod planted;
 mod read;
 mod repair;
 mod sync;
+mod trim;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,6 +34,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::controller::Trim;
 use crate::log::{Log, LogConfig};
 use crate::replica::{
     Assignment, Effect, Event, IsrResponse, Outcome, Replica, ReplicaConfig, Ticket,
@@ -114,6 +117,8 @@ pub(crate) struct Driver<O> {
     rejected_in: Option<i32>,
     /// The leader epoch that the partition's last unclean election began.
     unclean_epoch: Option<LeaderEpoch>,
+    /// The partition's last trim that not every replica had confirmed.
+    trim: Option<Trim>,
     /// The leader epoch and first offset of the last copy of truncated records. A truncation that
     /// fails is retried without another copy.
     copied_tail: Option<(LeaderEpoch, Offset)>,
@@ -141,6 +146,7 @@ impl<O: Observer> Driver<O> {
             compaction: compaction::CompactionState::default(),
             rejected_in: None,
             unclean_epoch: None,
+            trim: None,
             copied_tail: None,
             acknowledged_end: Offset::ZERO,
             effects: Vec::new(),
@@ -171,6 +177,7 @@ impl<O: Observer> Driver<O> {
             }
             self.wake_all();
         }
+        self.repeat_trim(tick);
     }
 
     /// Records the leader epoch that an unclean election began. Call it before assigning that

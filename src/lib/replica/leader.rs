@@ -110,6 +110,12 @@ impl Replica {
             .try_fold(own_start, |low, start| Some(low.min(start?)))
     }
 
+    /// Returns whether every follower, even a fenced one, has reported a log start offset of at
+    /// least `start`.
+    pub(crate) fn all_followers_start_from(&self, start: Offset) -> bool {
+        self.followers.values().all(|follower| follower.start >= Some(start))
+    }
+
     /// Returns whether an offset is within a follower's log, according to its last fetch.
     pub fn has(&self, follower: BrokerId, at: Offset) -> bool {
         let ends =

@@ -18,7 +18,7 @@ mod pending_acks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, default_min_isr};
 
 pub use compat::*;
 pub use follower::{FollowerAction, FollowerFetch, FollowerLog, LeaderResponse};
@@ -43,6 +43,8 @@ pub struct Assignment {
     pub replicas: BTreeSet<BrokerId>,
     /// The replicas that a reassignment removes once all others are in sync.
     pub removing: BTreeSet<BrokerId>,
+    /// The number of replicas. During a reassignment, it is the lower of the old and the new.
+    pub replication_factor: usize,
     /// The replicas that may join the ISR, with their broker epochs. They are neither fenced nor
     /// shutting down (KIP-841, KIP-903). These are not the eligible leader replicas of KIP-966.
     pub eligible: BTreeMap<BrokerId, BrokerEpoch>,
@@ -51,8 +53,8 @@ pub struct Assignment {
 /// The configs that affect replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaConfig {
-    /// `min.insync.replicas` of the topic.
-    pub min_in_sync: u32,
+    /// `min.insync.replicas` of the topic, or `None` for the default of its replication factor.
+    pub min_in_sync: Option<u32>,
     /// `replica.lag.time.max.ms`: how long a follower may take to catch up before it leaves the
     /// ISR.
     pub lag_ms_max: u64,
@@ -153,6 +155,8 @@ pub enum Event {
         /// The leader's log start offset.
         start: Offset,
     },
+    /// An earlier leader has deleted the records below this offset, so they were committed.
+    Trimmed(Offset),
     /// Sets whether this broker is isolated: it has been out of contact with the controller for so
     /// long that another broker may be the leader.
     CutOff(bool),
@@ -207,7 +211,7 @@ pub enum Effect {
         /// The proposed members, each with its broker epoch if that is known.
         isr: BTreeMap<BrokerId, Option<BrokerEpoch>>,
     },
-    /// Raise this follower's log start offset to match the leader's.
+    /// Raise the log start offset to match that of the leader, or of an earlier one.
     RaiseStart(Offset),
     /// A follower reported a new log start offset. See [`Replica::low_watermark`].
     LowWatermarkMoved,
@@ -532,6 +536,13 @@ impl Replica {
                     self.handle_isr_response(now, response, out);
                 }
             }
+            Event::Trimmed(start) => {
+                let has_moved = self.high_watermark.advance_to(start, self.log_end);
+                if has_moved {
+                    out.push(Effect::HighWatermarkMoved(start));
+                }
+                out.push(Effect::RaiseStart(start));
+            }
             Event::Died(id) => self.mark_dead(now, id),
             Event::CutOff(is_isolated) => {
                 if self.is_isolated && !is_isolated {
@@ -633,7 +644,8 @@ impl Replica {
 
     /// Returns `min.insync.replicas`, capped at the replication factor.
     fn min_isr_size(&self) -> u32 {
-        self.rules.min_in_sync.min(count(self.assignment.replicas.len()))
+        let default = default_min_isr(self.assignment.replication_factor);
+        self.rules.min_in_sync.unwrap_or(default).min(count(self.assignment.replicas.len()))
     }
 
     /// Returns whether the ISR is too small for `acks=all`.

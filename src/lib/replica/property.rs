@@ -135,14 +135,18 @@ impl World {
             leader: Some(broker(1)),
             leader_epoch: LeaderEpoch::ZERO,
             partition_epoch: 0,
+            replication_factor: all.len(),
             isr: all.clone(),
             replicas: all,
             eligible: NODES.map(|id| (broker(id), registration(id))).into(),
         };
         let mut random = fastrand::Rng::with_seed(seed);
         let lag_ms = random.u64(10..300);
-        let rules =
-            ReplicaConfig { min_in_sync: MIN_IN_SYNC, lag_ms_max: lag_ms, elects_uncleanly: false };
+        let rules = ReplicaConfig {
+            min_in_sync: Some(MIN_IN_SYNC),
+            lag_ms_max: lag_ms,
+            elects_uncleanly: false,
+        };
         let marks = LogOffsets {
             start: Offset::ZERO,
             high_watermark: Offset::ZERO,
@@ -482,7 +486,7 @@ impl World {
         let applied_count = self.history.len();
         let now = self.now;
         let rules = ReplicaConfig {
-            min_in_sync: MIN_IN_SYNC,
+            min_in_sync: Some(MIN_IN_SYNC),
             lag_ms_max: self.lag_ms,
             elects_uncleanly: false,
         };

@@ -125,11 +125,12 @@ impl Harness {
             partition_epoch: args.number("pe", 0) as i32,
             isr: brokers(isr),
             replicas: brokers(replicas),
+            replication_factor: brokers(replicas).len(),
             removing: brokers(args.maybe("removing").unwrap_or_default()),
             eligible: eligible(args.maybe("eligible").unwrap_or(replicas)),
         };
         let rules = ReplicaConfig {
-            min_in_sync: args.number("min", 1) as u32,
+            min_in_sync: Some(args.number("min", 1) as u32),
             lag_ms_max: args.number("lag", 30_000) as u64,
             elects_uncleanly: false,
         };
@@ -154,7 +155,9 @@ impl Harness {
             "rules" => {
                 let before = self.replica.rules();
                 let rules = ReplicaConfig {
-                    min_in_sync: args.number("min", before.min_in_sync.into()) as u32,
+                    min_in_sync: Some(
+                        args.number("min", before.min_in_sync.unwrap_or(1).into()) as u32
+                    ),
                     lag_ms_max: args.number("lag", before.lag_ms_max as i64) as u64,
                     elects_uncleanly: args.number("unclean", before.elects_uncleanly.into()) == 1,
                 };

@@ -344,6 +344,7 @@ impl Node {
                     internal: None,
                     rack: None,
                     min_in_sync: None,
+                    has_default_min_isr: false,
                 };
                 cx.sends.push((
                     controller,

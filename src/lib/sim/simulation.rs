@@ -121,7 +121,8 @@ impl Simulation {
         let count = if random.u32(0..5) == 0 { 5 } else { 3 };
         let min_in_sync = if random.u32(0..4) == 0 { 1 } else { 2 };
         let lag_ms_max = if random.u32(0..4) == 0 { LONG_LAG_MS } else { 400 };
-        let rules = ReplicaConfig { min_in_sync, lag_ms_max, elects_uncleanly: false };
+        let rules =
+            ReplicaConfig { min_in_sync: Some(min_in_sync), lag_ms_max, elects_uncleanly: false };
         let voters: Vec<BrokerId> = (1..=count).map(id).collect();
 
         let mut nodes = BTreeMap::new();

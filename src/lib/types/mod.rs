@@ -11,6 +11,7 @@ mod fetch_order;
 mod ids;
 mod offsets;
 mod placement;
+mod replication;
 mod sanitize;
 mod time;
 mod voting;
@@ -28,6 +29,7 @@ pub use ids::{
 };
 pub use offsets::{LeaderEpoch, Offset, RecordCount, Sequence};
 pub use placement::{Host, Placement};
+pub(crate) use replication::{DEFAULT_REPLICATION_FACTOR, default_min_isr};
 pub use sanitize::{shown_key, visible};
 pub use time::{Clock, SystemClock, Tick, WallMs};
 pub use voting::Voting;

@@ -469,8 +469,18 @@ fn hanging_transactions_are_found_and_aborted() {
     let hanging =
         json(&node, &["txn", "hanging", "hangs", "--longer-than", "0s", "--json"], "hanging");
     assert_eq!((hanging.len(), &hanging[0]["open_from"]), (1, &2.into()), "{hanging:?}");
+    let health = klog(&node, &["cluster", "health"], b"");
+    assert_exit(&health, 1, &["is unhealthy"]);
+    let table = String::from_utf8_lossy(&health.stdout);
+    assert!(table.contains("transactions\tunhealthy\t1 hanging: hangs-0 at offset 2;"), "{table}");
+
     ok(&node, &["txn", "abort", "-t", "hangs", "-p", "0", "-o", "2", "-y"], b"");
     until_committed(&node, "hangs", "first\nlast\n");
+    ok(&node, &["topic", "create", "busy"], b"");
+    let (child, stdin) = open_transaction(&node, "busy", "tracked");
+    ok(&node, &["cluster", "health"], b"");
+    drop(stdin);
+    wait_for_exit(child);
     assert_eq!(
         json(&node, &["txn", "hanging", "hangs", "--longer-than", "0s", "--json"], "hanging"),
         Vec::<Value>::new()

@@ -1,8 +1,10 @@
 //! Clusters of `klog serve` processes whose voters are restored, added, removed and replaced, and
 //! whose brokers run out of memory.
 
+mod defaults;
 mod elections;
 mod founder;
+mod replaced;
 mod stale_entry;
 
 use std::fs;

@@ -817,8 +817,6 @@ fn serve_reports_missing_cluster_flags() {
     serve(&["--peers", "1@127.0.0.1:1"]).assert_failure(2, &["--internal-listen"]);
     serve(&["--peers", "1@127.0.0.1:1", "--internal-listen", "127.0.0.1:0"])
         .assert_failure(2, &["KLOG_CLUSTER_SECRET"]);
-    serve(&["--peers", "1@127.0.0.1:1,2@127.0.0.1:2"])
-        .assert_failure(2, &["cannot form a quorum of 2 voters"]);
     assert!(!data.exists());
 }
 

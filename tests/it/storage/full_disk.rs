@@ -194,6 +194,9 @@ fn full_disk_is_reported_to_operator_and_producer() {
     until("the node logs it", TEST_TIMEOUT, || {
         node.stderr().contains("is full: writes are rejected").then_some(())
     });
+    let health = Sandbox::new().run(&format!("cluster health -b {}", node.address()));
+    let table = health.assert_failure(1, &["is unhealthy"]).stdout;
+    assert!(table.contains("disks\tunhealthy\t") && table.contains("broker 1 is full"), "{table}");
 
     let input = dir.path().join("input");
     let message = dir.path().join("said");

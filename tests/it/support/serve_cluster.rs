@@ -121,10 +121,12 @@ impl ServeCluster {
         }
     }
 
+    pub fn signal(&self, node: i32, signal: Signal) {
+        kill(Pid::from_raw(self.running[&node].id().cast_signed()), signal).unwrap();
+    }
+
     pub fn end(&mut self, nodes: &[i32], signal: Signal) {
-        nodes.iter().for_each(|node| {
-            kill(Pid::from_raw(self.running[node].id().cast_signed()), signal).unwrap()
-        });
+        nodes.iter().for_each(|node| self.signal(*node, signal));
         nodes.iter().for_each(|node| _ = self.exit_code(*node));
     }
 

@@ -209,7 +209,6 @@ pub fn lifecycle(node: &Node) -> Arc<Lifecycle> {
         controller: node.controller_client.clone(),
         peers: node.peers.clone(),
         partitions: node.partitions.clone(),
-        tasks: node.tasks.clone(),
         initial_voters: initial_voters(node).into_keys().collect(),
     })
 }

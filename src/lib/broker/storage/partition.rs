@@ -22,6 +22,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::notices::LogOperation;
+use crate::controller::Trim;
 use crate::log::{
     AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidateRules,
     VerificationGuard,
@@ -323,6 +324,11 @@ impl Partition {
         self.lock().replica().is_below_min()
     }
 
+    /// Returns whether the partition has a replica on another broker.
+    pub(crate) fn has_other_replicas(&self) -> bool {
+        self.lock().replica().assignment().replicas.len() > 1
+    }
+
     /// Returns whether the follower's log includes the offset, according to its last fetch.
     pub fn has(&self, follower: BrokerId, at: Offset) -> bool {
         self.lock().replica().has(follower, at)
@@ -438,6 +444,19 @@ impl Partition {
     /// Records the leader epoch that an unclean election began.
     pub(crate) fn set_unclean_epoch(&self, epoch: LeaderEpoch) {
         self.lock().set_unclean_epoch(epoch);
+    }
+
+    /// Records a trim that this replica may have missed.
+    pub(crate) fn set_trim(&self, trim: Trim) {
+        self.lock().set_trim(trim);
+    }
+
+    /// Returns the trim to `start`, if a replica has not confirmed it to this leader.
+    pub(crate) fn unconfirmed_trim(
+        &self,
+        start: Offset,
+    ) -> Result<Option<Trim>, DeleteRecordsError> {
+        self.lock().unconfirmed_trim(start)
     }
 
     /// Returns whether this replica has not been assigned `epoch` or a later one.

@@ -341,7 +341,7 @@ impl Partitions {
     /// Opens all replicas that the image assigns to this node. Blocks. Call it once, before
     /// [`Partitions::follow`].
     ///
-    /// Returns the logs that have or may have lost committed records. The controller must learn of
+    /// Returns the logs that have lost committed records. The controller must learn of
     /// them before this node may lead. Every start finds them again until
     /// [`Partitions::checkpoint_marks`] has run.
     pub fn open(
@@ -386,8 +386,6 @@ impl Partitions {
         tracing::info!(target: "klog::broker", node, partitions, elapsed_ms, "loaded logs");
         self.fix_invalid_starts(&checkpointed)?;
         let short = self.find_incomplete(wanted.image, &checkpointed, &scan);
-        let mut bare = self.find_emptied(wanted.image, &checkpointed, &short);
-        bare.retain(|key| self.unopened_cause(key) != Some(Cause::SkippedAtStartup));
 
         if checkpointed.shutdown == Shutdown::PowerLost && !skipped.is_empty() {
             // The skipped logs are not recovered, so the next start must assume a power failure
@@ -396,7 +394,7 @@ impl Partitions {
         } else {
             self.shared.dir.begin()?;
         }
-        Ok(IncompleteLogs { short, bare })
+        Ok(IncompleteLogs { short })
     }
 
     /// Reconciles the partitions with an image. Blocks while directories are created or renamed.
@@ -487,6 +485,9 @@ impl Partitions {
                 let index = partition.tp().partition;
                 if let Some(epoch) = image.annotations().unclean_epoch(topic.id, index) {
                     partition.set_unclean_epoch(epoch);
+                }
+                if let Some(trim) = image.annotations().trim(topic.id, index) {
+                    partition.set_trim(trim);
                 }
                 partition.assigned(tick, assignment_of(state, &reconciled.active));
                 self.shared.replication.leaders.follow(partition);

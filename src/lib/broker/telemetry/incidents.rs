@@ -180,10 +180,10 @@ pub(crate) fn find_in_records(
                 let Some(topic) = before.topic_by_id(*topic) else { continue };
                 let Some(old) = topic.partition(*index) else { continue };
                 let tp = || TopicPartition { topic: topic.name.clone(), partition: *index };
+                let is_recovery = old.last_known_leader().is_some_and(|id| is_active(now, id));
                 if partition.recovering
-                    && partition.leader.is_some_and(|id| {
-                        old.leader != Some(id) && !old.last_known_elr.contains(&id)
-                    })
+                    && !is_recovery
+                    && partition.leader.is_some_and(|id| old.leader != Some(id))
                 {
                     unclean.insert(tp());
                 }

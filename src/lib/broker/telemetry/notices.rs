@@ -71,10 +71,10 @@ pub(crate) enum Notice {
     )]
     RemovalBlocked { replica: BrokerId, count: usize, example: TopicPartition },
     #[error(
-        "stopped waiting for node {heir} on partitions that are empty after a power failure: it \
-         will discard its records for them"
+        "stopped waiting for node {replica} to compare the logs of partitions after a power \
+         failure: if it has more records, it will move them to a stray directory"
     )]
-    RecoveryTimeout { heir: BrokerId },
+    RecoveryTimeout { replica: BrokerId },
     #[error(
         "this node no longer serves clients: it was unregistered, or another process registered \
          with its node id"

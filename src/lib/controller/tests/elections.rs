@@ -34,7 +34,7 @@ impl Harness {
         self.contacts.clone().unwrap_or_else(|| Contacts::assumed(&self.image))
     }
 
-    /// Parses `elect-surveyed config`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`.
+    /// Parses `elect-surveyed automatic`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`.
     /// Returns `None` for any other command.
     pub(super) fn parse_internal(&self, words: &[&str]) -> Option<InternalCommand> {
         let trigger = match words {
@@ -50,7 +50,7 @@ impl Harness {
                     vec![log],
                 ));
             }
-            ["elect-surveyed", "config"] => Trigger::Config,
+            ["elect-surveyed", "automatic"] => Trigger::Automatic,
             ["elect-surveyed", partition] => {
                 let (topic, index) = partition.rsplit_once('-').expect("topic-partition");
                 Trigger::Request(Some(vec![(topic.to_owned(), number(index))]))
@@ -74,15 +74,24 @@ fn contact(word: &str) -> (BrokerId, Contact) {
     )
 }
 
-/// Parses `BROKER=EPOCH/END`, with `/damaged` if the log is, or `BROKER=unavailable`.
+/// Parses `BROKER=EPOCH/END`, with `/damaged` if the log is, or `BROKER=unavailable`. Instead of
+/// `EPOCH`, `1@0,2@80` lists epochs with their start offsets.
 fn report(word: &str) -> (BrokerId, LogReport) {
     let (id, rest) = word.split_once('=').expect("broker=report");
+    let epoch_start = |text: &str| {
+        let (epoch, start) = text.split_once('@').unwrap_or((text, "0"));
+        LeaderEpoch::new(number(epoch)).zip(Offset::new(number(start)))
+    };
     let report = match rest.split('/').collect::<Vec<_>>()[..] {
-        [epoch, end, ..] => LogReport::Open {
-            last_epoch: LeaderEpoch::new(number(epoch)),
-            end: Offset::new(number(end)).expect("an offset"),
-            is_damaged: rest.ends_with("/damaged"),
-        },
+        [epochs, end, ..] => {
+            let epochs: Vec<_> = epochs.split(',').filter_map(epoch_start).collect();
+            LogReport::Open {
+                last_epoch: epochs.last().map(|(epoch, _)| *epoch),
+                epochs,
+                end: Offset::new(number(end)).expect("an offset"),
+                is_damaged: rest.ends_with("/damaged"),
+            }
+        }
         _ => LogReport::Unavailable,
     };
     (BrokerId::new(number(id)).expect("an id"), report)

@@ -85,7 +85,7 @@ branches! {
     PauseDetected,
     /// A node asked to hand over its partitions because of its disk.
     UnhealthyDiskReported,
-    /// A node registered logs that have lost records, or are empty.
+    /// A node registered logs that have lost records.
     IncompleteLogsReported,
     /// The controller surveyed logs for an unclean election.
     LogsSurveyed,

@@ -35,9 +35,10 @@ fn start(dir: &Path, leader_epoch: i32, is_in_sync: bool) -> Driver<Unobserved> 
         isr: [leader].into_iter().chain(is_in_sync.then_some(me)).collect(),
         replicas: [leader, me].into(),
         removing: BTreeSet::new(),
+        replication_factor: 2,
         eligible: BTreeMap::new(),
     };
-    let rules = ReplicaConfig { min_in_sync: 1, lag_ms_max: 1000, elects_uncleanly: false };
+    let rules = ReplicaConfig { min_in_sync: Some(1), lag_ms_max: 1000, elects_uncleanly: false };
     let marks = LogOffsets {
         start: log.start(),
         high_watermark: log.end(),

@@ -144,11 +144,11 @@ impl<D: Disk> Quorum<D> {
         None
     }
 
-    /// Passes the held votes to the crate once there is one vote more than a majority.
+    /// Passes the held votes to the crate once the votes share two voters with every majority.
     ///
     /// This assumes that at most one disk was replaced, and that any other newcomer never had
-    /// entries. One of the voters then still has every committed entry. With only two voters, each
-    /// has all committed entries, so two votes suffice.
+    /// entries. One of the voters then still has every committed entry. A bare majority of an even
+    /// number of voters suffices, unless the voters are changing.
     pub(super) fn count_newcomer_votes(&mut self) {
         let raft = &self.node.raft;
         let (kind, term) = match raft.state {
@@ -175,7 +175,7 @@ impl<D: Disk> Quorum<D> {
             .entries
             .iter()
             .any(|entry| entry.index > self.emitted_index && change_of(entry).is_some());
-        let required = if voters.len() == 2 && !changes { 2 } else { voters.len() / 2 + 2 };
+        let required = if changes { voters.len() / 2 + 2 } else { voters.len().div_ceil(2) + 1 };
         if !from.is_empty() && raft.prs().tally_votes().0 + from.len() >= required {
             for vote in std::mem::take(&mut self.newcomer_votes) {
                 let _ = self.node.step(vote);

@@ -9,6 +9,8 @@
 //! | Newer voters, in a log that continues this one | Does not campaign, and catches up |
 //! | Newer voters, in a conflicting log | Gives way if it leads, unless a majority of those voters follows it |
 //! | Another cluster, which has this node as a member | The same, if it is the only voter |
+//!
+//! The only voter of a log does not campaign without any report, if its config lists other voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,6 +36,8 @@ pub(super) struct Reports {
     /// The nodes whose report this node wants before its first campaign.
     missing: BTreeSet<BrokerId>,
     wait_ticks_left: u32,
+    /// Whether no configured voter has confirmed this node's voters since it started.
+    is_unconfirmed: bool,
 }
 
 impl<D: Disk> Quorum<D> {
@@ -61,6 +65,7 @@ impl<D: Disk> Quorum<D> {
         self.reports.missing =
             added.chain(self.learners()).chain(self.config.voters.iter().copied()).collect();
         self.reports.wait_ticks_left = ticks;
+        self.reports.is_unconfirmed = self.config.voters.iter().any(|id| *id != self.config.me);
     }
 
     /// Takes a peer's report. Returns whether it contradicts this node's voters. The caller must
@@ -75,6 +80,8 @@ impl<D: Disk> Quorum<D> {
         let contradicts = self.is_contradicted_by(origin, &report);
         if contradicts {
             self.reports.received.insert(peer, (origin, report));
+        } else if self.config.voters.contains(&peer) {
+            self.reports.is_unconfirmed = false;
         }
         contradicts
     }
@@ -96,6 +103,7 @@ impl<D: Disk> Quorum<D> {
 
     pub(super) fn tick_reports(&mut self) {
         self.reports.wait_ticks_left = self.reports.wait_ticks_left.saturating_sub(1);
+        self.reports.is_unconfirmed &= !self.was_led;
         if self.reports.wait_ticks_left == 0 || self.was_led {
             self.reports.missing.clear();
         }
@@ -104,6 +112,11 @@ impl<D: Disk> Quorum<D> {
     /// Returns false while a report is awaited, or a voter has committed newer voters than this log
     /// contains.
     pub(super) fn may_campaign(&self) -> bool {
+        // It would acknowledge records, and discard them when the real voters return. A report that
+        // contradicts it is judged below, and by `check_reports`.
+        if self.reports.is_unconfirmed && self.reports.received.is_empty() && self.is_only_voter() {
+            return false;
+        }
         // The election itself asks the voters. A node that was removed again is not even dialled.
         let is_awaited = |peer: &BrokerId| {
             !self.voters().contains(peer)

@@ -195,18 +195,29 @@ fn the_only_voter_leads_once_its_learners_have_reported_or_the_wait_ends() {
 }
 
 #[test]
-fn the_only_voter_keeps_waiting_for_a_configured_voter_that_has_not_started() {
-    let mut cluster = TestCluster::new(1, 11);
-    commit(&mut cluster, 1, 1);
+fn the_only_voter_waits_for_a_configured_voter_to_confirm_its_voters() {
+    let mut current = five_nodes(1);
+    let confirming = report_of(&mut current, 2);
+    change_voters(&mut current, 1, 3);
+    let contradicting = report_of(&mut current, 2);
+
+    let mut cluster = five_nodes(1);
     cluster.crash(1);
-    cluster.voters.insert(id(2));
-    cluster.report_wait_ticks = Some(3 * ELECTION_TICKS);
+    cluster.partition(&[1]);
+    cluster.voters.extend([id(2), id(3)]);
+    cluster.report_wait_ticks = Some(ELECTION_TICKS);
     cluster.start(1);
+    // Node 4 is not listed, and node 2 exits after its report.
+    cluster.quorum(1).receive_report(id(4), ReportOrigin::SameCluster, confirming.clone());
+    cluster.quorum(1).receive_report(id(2), ReportOrigin::SameCluster, contradicting);
     cluster.quorum(1).peer_gone(id(2));
-    assert_eq!(
-        cluster.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(1)),
-        u64::from(3 * ELECTION_TICKS)
-    );
+    for _ in 0..LONG {
+        cluster.step();
+        assert!(!cluster.nodes[&1].i_lead);
+    }
+
+    cluster.quorum(1).receive_report(id(3), ReportOrigin::SameCluster, confirming);
+    cluster.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(1));
 }
 
 #[test]

@@ -160,10 +160,37 @@ fn two_voters_recover_from_one_replaced_disk() {
 }
 
 #[test]
+fn four_voters_recover_from_one_replaced_disk_while_another_is_down() {
+    let mut cluster = TestCluster::new(4, 3);
+    cluster.quorum(1).campaign();
+    cluster.steps_until(100, "a leader", |cluster| cluster.leader() == Some(1));
+    cluster.heal();
+    // Of the voters that remain, only node 3 has the last entries.
+    cluster.partition(&[4]);
+    assert!(cluster.propose(1));
+    cluster.step();
+    cluster.step();
+    assert!(cluster.nodes[&4].applied < cluster.nodes[&3].applied);
+    cluster.crash(1);
+    cluster.replace_disk(2);
+    cluster.blocked_links.clear();
+    cluster.start(2);
+    cluster.steps_until(u64::from(ELECTION_TICKS) * 40, "a leader", |cluster| {
+        cluster.leader().is_some()
+    });
+    assert_eq!(cluster.leader(), Some(3));
+}
+
+#[test]
 fn random_faults_lose_nothing_while_disks_are_replaced_one_at_a_time() {
     let mut replaced = 0;
-    for seed in 0..60 {
-        let mut cluster = TestCluster::new(if seed % 3 == 0 { 5 } else { 3 }, seed);
+    for seed in 0..80 {
+        let voters_count = match seed {
+            60.. => 4,
+            _ if seed % 3 == 0 => 5,
+            _ => 3,
+        };
+        let mut cluster = TestCluster::new(voters_count, seed);
         for _ in 0..12 {
             run_with_faults(&mut cluster, 40);
             // Replace a disk only if no node is still a newcomer.
@@ -184,7 +211,9 @@ fn random_faults_lose_nothing_while_disks_are_replaced_one_at_a_time() {
             }
         }
         cluster.heal();
-        assert!(cluster.committed.len() > 20, "seed {seed} got nowhere");
+        // The same faults take the majority of four voters more often.
+        let committed_min = if voters_count == 4 { 3 } else { 20 };
+        assert!(cluster.committed.len() > committed_min, "seed {seed} got nowhere");
     }
     assert!(replaced > 100, "{replaced}");
 }

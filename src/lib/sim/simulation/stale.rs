@@ -25,7 +25,7 @@ impl Simulation {
         // A node may lose its logs only if acknowledged records are on another one.
         self.min_in_sync = 2;
         for node in self.nodes.values_mut() {
-            node.rules.min_in_sync = 2;
+            node.rules.min_in_sync = Some(2);
         }
         for writer in &mut self.txn_producers {
             writer.partitions.push(KEYED_PARTITION);

@@ -10,7 +10,8 @@ message! {
     /// A request to the controller. Exactly one field is set, which selects the operation.
     ///
     /// `producer_ids` allocates a block of producer ids, and `who_leads` asks for the current
-    /// controller.
+    /// controller. `confirm`, which overrides `who_leads`, asks for an index that covers every
+    /// committed change.
     ControlRequest {
         register: Option<Register> => 0..; null 0..,
         heartbeat: Option<Heartbeat> => 0..; null 0..,
@@ -19,6 +20,7 @@ message! {
         producer_ids: bool => 0..,
         who_leads: bool => 0..; tag 0,
         first_user: Vec<FirstCredential> => 0..; tag 1,
+        confirm: bool => 0..; tag 2,
     }
     /// Registers a new incarnation of a broker. `clean_epoch` describes the state of its logs:
     ///
@@ -27,7 +29,7 @@ message! {
     /// | 0 or more | The broker shut down cleanly in this epoch |
     /// | -1 | The logs may have lost their tails. Those in `short` are known to lack committed records |
     /// | -2 | The broker has no logs |
-    /// | -3 | The logs in `short` are empty, and may or may not have lost records |
+    /// | -3 | The logs in `short` are empty. Only klog 0.1 sends this, and it changes nothing |
     Register {
         broker: i32 => 0..,
         incarnation: Uuid => 0..,
@@ -38,10 +40,11 @@ message! {
         short: Vec<ShortLog> => 0..; tag 0,
         min_in_sync: i32 => 0..; tag 1,
         listeners: Vec<Listener> => 0..; tag 2,
+        has_default_min_isr: bool => 0..; tag 3,
     }
     /// The advertised address of one client listener.
     Listener { name: String => 0.., address: Address => 0.. }
-    /// A partition whose log on a registered broker is empty or lacks committed records.
+    /// A partition whose log on a registered broker lacks committed records.
     ShortLog { topic: Uuid => 0.., index: i32 => 0.. }
     /// A host and a port.
     Address { host: String => 0.., port: u16 => 0.. }

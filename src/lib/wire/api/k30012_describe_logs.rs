@@ -1,5 +1,5 @@
-//! Key 30012, DescribeLogs: where a broker's logs end, which the controller compares in an unclean
-//! election. Inter-broker only.
+//! Key 30012, DescribeLogs: where a broker's logs end, which the controller compares to elect a leader from
+//! outside the ISR. Inter-broker only.
 
 use crate::types::Uuid;
 use crate::wire::codec::message;
@@ -23,10 +23,13 @@ message! {
         logs: Vec<ResponseLog> => 0..,
     }
     /// The end of a log. `end_offset` is -1 if the log is not open, and `last_epoch` is -1 if it
-    /// has no records.
+    /// has no records. `epochs` has its newest leader epochs, oldest first.
     ResponseLog {
         last_epoch: i32 => 0..; default -1,
         end_offset: i64 => 0..; default -1,
         is_damaged: bool => 0..,
+        epochs: Vec<EpochStart> => 0..; tag 0,
     }
+    /// The offset of the first record of a leader epoch.
+    EpochStart { epoch: i32 => 0.., start_offset: i64 => 0.. }
 }

@@ -157,3 +157,17 @@ async fn an_old_founder_that_returns_beside_its_replacement_does_not_serve() {
     assert!(!old_machine.log(1).contains(" ready on "));
     assert_one_cluster(&mut cluster, 3);
 }
+
+#[tokio::test]
+async fn a_restored_founder_that_lists_the_voters_and_starts_first_waits_for_one() {
+    let mut cluster = grown_cluster(3);
+    cluster.stop(&[1, 2, 3]);
+    cluster.restore(1);
+    cluster.peers = vec![1, 2, 3];
+    cluster.spawn(1);
+    cluster.await_log(1, "may be an old backup: start another node of --peers");
+    assert!(!cluster.log(1).contains(" ready on "));
+    cluster.start(&[2, 3]);
+    assert_one_cluster(&mut cluster, 3);
+    assert!(!cluster.log(1).contains("rejoin"));
+}

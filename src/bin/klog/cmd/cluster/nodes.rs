@@ -143,8 +143,7 @@ fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<
     note_offline_topics(&home, &ids, out)
 }
 
-/// Points out topics that are offline without `ids`. The default replication factor is 1, which
-/// surprises users who expect a failover.
+/// Points out topics that are offline without `ids`, for users who expect a failover.
 fn note_offline_topics(home: &Home, ids: &[BrokerId], out: Output) -> anyhow::Result<()> {
     if out.quiet {
         return Ok(());
@@ -160,8 +159,7 @@ fn note_offline_topics(home: &Home, ids: &[BrokerId], out: Output) -> anyhow::Re
     };
     out.info(format!(
         "partitions of '{first}'{more} have no replica on a running node and are offline until \
-         one returns (the replication factor is 1 unless set with -r or \
-         default.replication.factor)"
+         one returns ('klog topic replicas' adds replicas)"
     ));
     Ok(())
 }

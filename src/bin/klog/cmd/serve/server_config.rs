@@ -211,9 +211,6 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
             .entry("inter.broker.tls.mode".to_owned())
             .or_insert_with(|| "require".to_owned());
     }
-    if let Some(peers) = &flags.peers {
-        check_voters(config, peers)?;
-    }
     let internal_listen = flags.internal_listen.ok_or_else(|| {
         let named = if uses_kafka_voters { "controller.quorum.voters" } else { "--peers" };
         Failure::usage(format!(
@@ -278,22 +275,6 @@ pub fn unreachable_warning(config: &ServerConfig) -> Option<String> {
     (is_remote && is_local_only).then(reason)
 }
 
-/// Checks the number of voters if this node would found a quorum with them. Once a quorum exists,
-/// its log defines the voters, and `peers` only supplies addresses. The number may then be even,
-/// because a voter was removed.
-fn check_voters(config: &ServerConfig, peers: &BTreeMap<BrokerId, String>) -> Result<(), Failure> {
-    match peers.len() {
-        1 | 3 | 5 => Ok(()),
-        _ if !peers.contains_key(&config.node_id) || klog::cluster::has_quorum(&config.data) => {
-            Ok(())
-        }
-        count => Err(Failure::usage(format!(
-            "cannot form a quorum of {count} voters: list 1, 3 or 5 in --peers or \
-             controller.quorum.voters; other nodes join without being listed"
-        ))),
-    }
-}
-
 /// Applies a flag or a broker config from the file, the environment or the command line.
 fn set_flag(
     config: &mut ServerConfig,
@@ -354,27 +335,6 @@ mod tests {
     use klog::toolkit::listeners::wildcard_host;
 
     use super::*;
-
-    #[test]
-    fn even_number_of_voters_cannot_found_a_quorum() {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let mut config = ServerConfig { data: dir.path().to_owned(), ..ServerConfig::default() };
-        let two = parse_voters("1@h:1,2@h:2").expect("two");
-        let three = parse_voters("1@h:1,2@h:2,3@h:3").expect("three");
-        assert!(check_voters(&config, &three).is_ok());
-        assert!(
-            check_voters(&config, &two)
-                .expect_err("one of two")
-                .message
-                .contains("cannot form a quorum of 2 voters")
-        );
-        config.node_id = BrokerId::new(4).expect("not negative");
-        assert!(check_voters(&config, &two).is_ok(), "node 4 joins an existing quorum");
-        config.node_id = BrokerId::new(1).expect("not negative");
-        std::fs::create_dir(dir.path().join("klog-quorum")).expect("a temporary directory");
-        std::fs::write(dir.path().join("klog-quorum/raft.log"), "log").expect("a file");
-        assert!(check_voters(&config, &two).is_ok(), "the Raft log defines the voters");
-    }
 
     fn config(arguments: &[&str]) -> Result<ServerConfig, String> {
         config_in("", arguments)

@@ -2,7 +2,7 @@
 
 mod abort;
 mod describe;
-mod hanging;
+pub(super) mod hanging;
 mod list;
 mod producers;
 

@@ -8,9 +8,9 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::config::share::DEAD_LETTER_TOPIC;
-use crate::config::{Kind, Source, cordon};
+use crate::config::{Entry, Kind, Layers, Scope, Settings, Source, cordon, keys};
 use crate::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
-use crate::types::{BrokerId, CollectMap as _};
+use crate::types::{BrokerId, CollectMap as _, default_min_isr};
 use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
@@ -57,6 +57,17 @@ pub fn type_number(kind: Kind) -> i8 {
         Kind::Class => 8,
         Kind::Password => 9,
     }
+}
+
+/// Describes the configs of a topic with the overrides `own`.
+pub fn topic_entries(
+    layers: &Layers<'_>,
+    own: &Settings,
+    replication_factor: usize,
+) -> impl Iterator<Item = Entry> {
+    let min_isr = default_min_isr(replication_factor);
+    keys(Scope::Topic)
+        .map(move |key| layers.own_entry(key, own).with_default("min.insync.replicas", min_isr))
 }
 
 /// An error code and its message.

@@ -83,6 +83,8 @@ struct Fetch {
     loads_count: u32,
     /// The partitions that request faults fail.
     injected: InjectedErrors,
+    /// Whether the controller has confirmed this node's metadata, once that was tried.
+    is_confirmed: Option<bool>,
 }
 
 /// Identifies the reader. A fetch counts as a follower's progress only if it comes from that
@@ -116,6 +118,8 @@ struct ReadAttempt {
     on_disk: Vec<Uncached>,
     /// How many bytes the partitions in `on_disk` may add to the response.
     on_disk_len: usize,
+    /// Whether the metadata must be confirmed first, and the attempt repeated.
+    needs_confirmation: bool,
 }
 
 impl ReadAttempt {
@@ -226,6 +230,7 @@ pub fn begin(
         is_over_quota: false,
         isolation,
         loads_count: 0,
+        is_confirmed: None,
         injected: std::mem::take(&mut connection.injected),
         reader,
         rack: (version >= ANY_REPLICA_VERSION
@@ -252,7 +257,7 @@ pub fn begin(
         && !attempt.is_urgent
         && attempt.bytes_len < fetch.bytes_min;
     let barrier = fetch.barrier(&table, &attempt);
-    if !waits && attempt.on_disk.is_empty() && barrier.is_empty() {
+    if !waits && attempt.on_disk.is_empty() && barrier.is_empty() && !attempt.needs_confirmation {
         return Ok(responder.send(cx, fetch.answer(attempt), out));
     }
 
@@ -271,6 +276,17 @@ pub fn begin(
         let responder = responder.with_late_faults(late_faults.as_deref());
         Ok(responder.encode(&cx, response))
     })))
+}
+
+/// Whether a reader's offset or leader epoch is beyond this replica's log.
+fn is_past_the_end(error: &PartitionReadError) -> bool {
+    match error {
+        PartitionReadError::Read(ReadError::OutOfRange { from, end, .. }) => from > end,
+        PartitionReadError::EpochUnknown { .. } => true,
+        PartitionReadError::Read(_) | PartitionReadError::Refused(_) | PartitionReadError::Gone => {
+            false
+        }
+    }
 }
 
 fn isolation_of(level: i8) -> Option<Isolation> {
@@ -404,6 +420,7 @@ impl Fetch {
             throttled_len: 0,
             on_disk: Vec::new(),
             on_disk_len: 0,
+            needs_confirmation: false,
         };
 
         let throttle = self.throttle();
@@ -521,10 +538,9 @@ impl Fetch {
         }
         // A leader whose metadata is behind may have been replaced by one with a longer log. The
         // consumer must retry, and not reset its position.
-        if let Err(PartitionReadError::Read(ReadError::OutOfRange { from, end, .. })) = &read
-            && from > end
-            && self.reader == Reader::Consumer
-            && !self.cx.node.controller_client.is_up_to_date()
+        if self.reader == Reader::Consumer
+            && read.as_ref().is_err_and(is_past_the_end)
+            && !self.knows_the_end(partition, attempt)
         {
             let epoch = params.epoch.unwrap_or(LeaderEpoch::ZERO);
             return Err(ReplicaError::NotLeader { leader: None, epoch }.into());
@@ -542,6 +558,18 @@ impl Fetch {
             attempt.on_disk_len += params.bytes_max;
         }
         read
+    }
+
+    /// Returns whether no other leader of the partition can have a longer log.
+    fn knows_the_end(&self, partition: &Partition, attempt: &mut ReadAttempt) -> bool {
+        if !self.cx.node.controller_client.is_up_to_date() {
+            return false;
+        }
+        if !partition.has_other_replicas() {
+            return true;
+        }
+        attempt.needs_confirmation = self.is_confirmed.is_none();
+        self.is_confirmed == Some(true)
     }
 
     /// Returns the preferred read replica (KIP-392), if this node is the leader and is not in the
@@ -697,6 +725,12 @@ impl Fetch {
                 })
                 .await;
                 self.loads_count += 1;
+                continue;
+            }
+
+            if attempt.needs_confirmation {
+                drop(attempt);
+                self.is_confirmed = Some(cx.node.controller_client.confirm_metadata().await);
                 continue;
             }
 

@@ -5,7 +5,6 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
-use crate::config::{Scope, Settings, keys};
 use crate::controller::{
     Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, RequestAttempt,
 };
@@ -15,7 +14,7 @@ use crate::wire::api::k19_create_topics::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::configs::source_number;
+use super::configs::{source_number, topic_entries};
 use super::{NOT_AUTHORIZED, OVER_QUOTA};
 
 /// First version whose clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599).
@@ -117,7 +116,7 @@ fn created_result(
         topic_id: created.id,
         num_partitions: created.partitions_count,
         replication_factor: created.replicas_count,
-        configs: Some(configs(cx, image, &created.settings)),
+        configs: Some(configs(cx, image, created)),
         ..ResponseTopic::default()
     }
 }
@@ -134,10 +133,10 @@ pub fn without_configs(name: String, topic_id: TopicId) -> ResponseTopic {
     }
 }
 
-fn configs(cx: &Context, image: &ClusterImage, settings: &Settings) -> Vec<ResponseConfig> {
+fn configs(cx: &Context, image: &ClusterImage, created: &Created) -> Vec<ResponseConfig> {
     let layers = cx.node.metadata.layers(image);
-    let entries = keys(Scope::Topic).map(|key| layers.own_entry(key, settings));
-    entries
+    let replication_factor = usize::try_from(created.replicas_count).unwrap_or(0);
+    topic_entries(&layers, &created.settings, replication_factor)
         .map(|entry| ResponseConfig {
             name: entry.key.name.to_owned(),
             value: entry.value,

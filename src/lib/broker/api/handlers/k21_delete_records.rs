@@ -21,6 +21,7 @@ use crate::types::Offset;
 use crate::wire::api::k21_delete_records::{
     DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition, ResponsePartition, ResponseTopic,
 };
+use crate::wire::api::k30006_broker_report::TrimmedLog;
 use crate::wire::error::ErrorCode;
 
 use super::merged;
@@ -29,7 +30,7 @@ use super::merged;
 const HIGH_WATERMARK: i64 = -1;
 
 /// Advances each log start offset, waits until all live replicas have followed, and returns the low
-/// watermarks.
+/// watermarks. If a replica is down, the controller keeps the offset for it.
 pub async fn handle(
     cx: &Context,
     _version: i16,
@@ -79,7 +80,8 @@ pub async fn handle(
     let is_any =
         started.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
     let checkpointed = if is_any { checkpoint(cx).await } else { Ok(()) };
-    let mut response = DeleteRecordsResponse::default();
+    let mut unconfirmed = Vec::new();
+    let mut results = Vec::new();
     for (name, started) in started {
         let mut partitions = Vec::with_capacity(started.len());
         for (partition_index, deleted) in started {
@@ -87,8 +89,23 @@ pub async fn handle(
                 Ok((partition, start)) => wait(&partition, start, deadline).await,
                 Err(code) => Err(code),
             };
-            let (low_watermark, code) =
-                replicated.map_or_else(|code| (-1, code), |low| (low.get(), ErrorCode::None));
+            if let Ok((_, Some(trim))) = &replicated {
+                unconfirmed.push(trim.clone());
+            }
+            partitions.push((partition_index, replicated));
+        }
+        results.push((name, partitions));
+    }
+
+    let recorded = record(cx, unconfirmed, deadline).await;
+    let mut response = DeleteRecordsResponse::default();
+    for (name, results) in results {
+        let mut partitions = Vec::with_capacity(results.len());
+        for (partition_index, replicated) in results {
+            let (low_watermark, code) = match (replicated, recorded) {
+                (Err(code), _) | (Ok((_, Some(_))), Err(code)) => (-1, code),
+                (Ok((low, _)), _) => (low.get(), ErrorCode::None),
+            };
             partitions.push(ResponsePartition {
                 partition_index,
                 low_watermark,
@@ -98,6 +115,19 @@ pub async fn handle(
         response.topics.push(ResponseTopic { name, partitions });
     }
     response
+}
+
+/// Stores trims in the cluster metadata, so that they survive the election of a replica that has
+/// missed them.
+async fn record(cx: &Context, trims: Vec<TrimmedLog>, deadline: Instant) -> Result<(), ErrorCode> {
+    if trims.is_empty() {
+        return Ok(());
+    }
+    match tokio::time::timeout_at(deadline, cx.node.controller_client.report_trims(trims)).await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(ErrorCode::NotLeaderOrFollower),
+        Err(_) => Err(ErrorCode::RequestTimedOut),
+    }
 }
 
 /// Checkpoints the log start offsets, so that a restart does not bring the records back. A full
@@ -115,19 +145,29 @@ async fn checkpoint(cx: &Context) -> Result<(), ErrorCode> {
     }
 }
 
-/// Waits until the log start offset of every live replica is at least `start`.
+/// Waits until the log start offset of every live replica is at least `start`. Returns the lowest,
+/// and the trim if another replica has missed it.
 async fn wait(
     partition: &Arc<Partition>,
     start: Offset,
     deadline: Instant,
-) -> Result<Offset, ErrorCode> {
+) -> Result<(Offset, Option<TrimmedLog>), ErrorCode> {
     let waiter = Arc::<Waiter>::default();
     let watch = waiter.watch(0);
     partition.watch(Reader::Consumer, &watch);
     loop {
         let low = partition.low_watermark().map_err(|error| to_wire::delete_records(&error))?;
         if let Some(low) = low.filter(|low| *low >= start) {
-            return Ok(low);
+            let trim = partition
+                .unconfirmed_trim(start)
+                .map_err(|error| to_wire::delete_records(&error))?;
+            let trim = trim.map(|trim| TrimmedLog {
+                topic_id: partition.topic_id(),
+                partition: partition.tp().partition.get(),
+                leader_epoch: trim.leader_epoch.get(),
+                start_offset: trim.start.get(),
+            });
+            return Ok((low, trim));
         }
         if tokio::time::timeout_at(deadline, waiter.woken()).await.is_err() {
             return Err(ErrorCode::RequestTimedOut);

@@ -15,7 +15,8 @@ use crate::wire::api::k32_describe_configs::{
 use crate::wire::error::ErrorCode;
 
 use super::configs::{
-    Failure, SOURCE_OF_LOGGERS, authorize, broker_named, kind, source_number, type_number,
+    Failure, SOURCE_OF_LOGGERS, authorize, broker_named, kind, source_number, topic_entries,
+    type_number,
 };
 use super::merged;
 
@@ -107,17 +108,18 @@ fn describe(
                 (ErrorCode::UnknownTopicOrPartition, format!("The topic '{name}' does not exist."))
             };
             let topic = image.topic(name).ok_or_else(unknown)?;
-            Ok(keys(Scope::Topic)
-                .map(|key| to_response(layers.own_entry(key, &topic.settings), options))
-                .collect())
+            let entries = topic_entries(&layers, &topic.settings, topic.replication_factor());
+            Ok(entries.map(|entry| to_response(entry, options)).collect())
         }
         kind::BROKER => match broker_named(cx, name)? {
             Some(_) => {
                 let ignored = unimplemented::keys()
                     .map(|key| layers.broker_entry(key))
                     .filter(|entry| entry.source != Source::Default);
+                let factor = image.default_replication_factor();
                 Ok(keys(Scope::Broker)
                     .map(|key| layers.broker_entry(key))
+                    .map(|entry| entry.with_default("default.replication.factor", factor))
                     .chain(ignored)
                     .map(|entry| to_response(entry, options))
                     .collect())

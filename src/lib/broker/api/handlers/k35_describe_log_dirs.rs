@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::storage::disk::DiskState;
 use crate::os;
 use crate::types::OrderBy as _;
 use crate::types::limits::TOPIC_NAME_LEN_MAX;
@@ -59,9 +60,16 @@ pub async fn handle(
         partitions.order_by_key(|partition| partition.partition_index);
         ResponseTopic { name, partitions }
     });
-    let (error, total_bytes, usable_bytes) = match os::disk_space(cx.node.folder.path()) {
-        Ok(space) => (ErrorCode::None, space.bytes_total, space.bytes_usable),
-        Err(_) => (ErrorCode::KafkaStorageError, 0, 0),
+    let space = os::disk_space(cx.node.folder.path());
+    let (error, total_bytes, usable_bytes) = match (space, cx.node.disk.state()) {
+        (Ok(space), DiskState::Good | DiskState::Faltering) => {
+            (ErrorCode::None, space.bytes_total, space.bytes_usable)
+        }
+        // The node uses none of what is left. It may also be out of inodes.
+        (Ok(space), DiskState::Full) => (ErrorCode::None, space.bytes_total, 0),
+        (Ok(_), DiskState::Unwritable | DiskState::Failing) | (Err(_), _) => {
+            (ErrorCode::KafkaStorageError, 0, 0)
+        }
     };
     let in_i64 = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
     let result = ResponseResult {

@@ -454,7 +454,7 @@ impl ControllerClient {
     }
 }
 
-fn index_of(response: &ControlResponse) -> u64 {
+pub(super) fn index_of(response: &ControlResponse) -> u64 {
     u64::try_from(response.index).unwrap_or(0)
 }
 
@@ -508,8 +508,8 @@ fn address_to_wire(address: &(String, u16)) -> Address {
 
 /// The value of `clean_epoch` for [`LogCondition::Gone`].
 const LOGS_GONE: i64 = -2;
-/// The value of `clean_epoch` for [`LogCondition::Bare`]. The `short` field then lists the empty
-/// logs.
+/// The value of `clean_epoch` with which klog 0.1 lists its empty logs in `short`. They need not
+/// have lost anything.
 const LOGS_BARE: i64 = -3;
 
 fn register_to_wire(registration: &Registration) -> Register {
@@ -520,7 +520,6 @@ fn register_to_wire(registration: &Registration) -> Register {
             LogCondition::Whole(epoch) => epoch.get(),
             LogCondition::Unsure | LogCondition::Short(_) => -1,
             LogCondition::Gone => LOGS_GONE,
-            LogCondition::Bare(_) => LOGS_BARE,
         },
         advertised: registration.advertised.as_ref().map(address_to_wire),
         listeners: registration
@@ -531,8 +530,9 @@ fn register_to_wire(registration: &Registration) -> Register {
         internal: registration.internal.as_ref().map(address_to_wire),
         rack: registration.rack.clone(),
         min_in_sync: registration.min_in_sync.unwrap_or(0).cast_signed(),
+        has_default_min_isr: registration.has_default_min_isr,
         short: match &registration.logs {
-            LogCondition::Short(logs) | LogCondition::Bare(logs) => logs
+            LogCondition::Short(logs) => logs
                 .iter()
                 .map(|(topic, index)| ShortLog { topic: *topic, index: index.get() })
                 .collect(),
@@ -595,7 +595,7 @@ fn registration_of(register: Register) -> Option<Registration> {
         broker: BrokerId::new(register.broker)?,
         incarnation: register.incarnation,
         logs: match register.clean_epoch {
-            LOGS_BARE => LogCondition::Bare(named),
+            LOGS_BARE => LogCondition::Short(Vec::new()),
             _ if !named.is_empty() => LogCondition::Short(named),
             LOGS_GONE => LogCondition::Gone,
             epoch => BrokerEpoch::new(epoch).map_or(LogCondition::Unsure, LogCondition::Whole),
@@ -609,6 +609,7 @@ fn registration_of(register: Register) -> Option<Registration> {
         internal: address(register.internal),
         rack: register.rack,
         min_in_sync: u32::try_from(register.min_in_sync).ok().filter(|min| *min > 0),
+        has_default_min_isr: register.has_default_min_isr,
     })
 }
 
@@ -686,6 +687,9 @@ fn parse_request(
             request.first_user.into_iter().map(credential_of).collect(),
         )));
     }
+    if request.confirm {
+        return Some(PeerRequest::Command(Command::Confirm));
+    }
     request.producer_ids.then_some(PeerRequest::Command(Command::AllocateProducerIds))
 }
 
@@ -695,7 +699,7 @@ pub async fn handle_control(
     peer: BrokerId,
     request: ControlRequest,
 ) -> Option<ControlResponse> {
-    if request.who_leads {
+    if request.who_leads && !request.confirm {
         return Some(ControlResponse {
             leader: client.controller_id().map_or(-1, BrokerId::get),
             ..done(0)

@@ -31,7 +31,6 @@ use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
 
 use super::driver::DriverCommand;
 use super::elections::contacts_of;
-use super::lifecycle::is_new_disk;
 use super::membership::next_member_change;
 use super::report::replica_limit;
 use super::roles::{Members, Role};
@@ -341,14 +340,8 @@ impl Term<'_> {
 
     /// Returns what this node knows about the brokers' processes.
     fn contacts(&self) -> Contacts {
-        let Controller { metadata, quorum, peers, dir, .. } = self.controller;
-        let mut contacts = contacts_of(metadata.node_id(), quorum.incarnation(), peers);
-        // Until a node with a new disk has registered, its lost replicas are in their ISRs. They
-        // must not displace a stopped peer, which has the only complete logs.
-        if quorum.life().is_none() && is_new_disk(dir) {
-            contacts.0.remove(&metadata.node_id());
-        }
-        contacts
+        let Controller { metadata, quorum, peers, .. } = self.controller;
+        contacts_of(metadata.node_id(), quorum.incarnation(), peers)
     }
 
     /// Returns the nodes that were unregistered. They are not expected to start, and they lose

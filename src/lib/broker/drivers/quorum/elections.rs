@@ -1,5 +1,5 @@
-//! Looks after the partitions that have live replicas but no leader: surveys their logs for unclean
-//! elections, and logs why the others stay offline. `controller/unclean.rs` chooses the leaders.
+//! Looks after the partitions that have live replicas but no leader: surveys their logs for
+//! recoveries and unclean elections, and logs why the others stay offline. `controller/unclean.rs` chooses the leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,6 +12,7 @@ use crate::broker::state::metadata::MetadataSnapshot;
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::incidents::Incident;
+use crate::broker::telemetry::notices::Notice;
 use crate::config::TopicConfig;
 use crate::controller::{
     BrokerRef, ClusterImage, Contact, Contacts, InternalCommand, Liveness, LogReport, LogReports,
@@ -26,7 +27,7 @@ use crate::types::{
     TopicPartition, Uuid,
 };
 use crate::wire::api::k30012_describe_logs::{
-    DescribeLogsRequest, DescribeLogsResponse, RequestPartition, ResponseLog,
+    DescribeLogsRequest, DescribeLogsResponse, EpochStart, RequestPartition, ResponseLog,
 };
 
 use super::ControllerClient;
@@ -34,6 +35,10 @@ use super::controller::AnyCommand;
 
 /// How long an unclean election waits for replicas that are starting or have not reported.
 const REPLICAS_WAIT_MAX: Duration = Duration::from_secs(5);
+/// For how many broker session timeouts a recovery waits for a replica that may have a longer log.
+const RECOVERY_SESSIONS_MAX: u32 = 5;
+/// The most leader epochs in the report of one log.
+const REPORTED_EPOCHS_MAX: usize = 8;
 /// The timeout of one DescribeLogs request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long after the wait a requested election is retried, while its partitions keep changing.
@@ -54,6 +59,8 @@ pub struct Elections {
 #[derive(Clone, Copy)]
 struct Outage {
     since: Instant,
+    /// Since when the last known leader has been active.
+    recoverable_since: Option<Instant>,
     is_logged: bool,
 }
 
@@ -64,7 +71,7 @@ impl Outage {
 }
 
 impl Elections {
-    /// Runs the elections that `unclean.leader.election.enable` allows, until dropped.
+    /// Runs recoveries and the elections that `unclean.leader.election.enable` allows, until dropped.
     pub async fn run(self) {
         let roles = &self.controller.quorum.roles;
         loop {
@@ -82,21 +89,25 @@ impl Elections {
         let mut outages: BTreeMap<PartitionKey, Outage> = BTreeMap::new();
         loop {
             let snapshot = updates.borrow_and_update().clone();
-            let offline = Trigger::Config.select(&snapshot.image);
-            let begun = Outage { since: Instant::now(), is_logged: false };
-            outages = offline
-                .iter()
-                .map(|partition| {
-                    (partition.key(), *outages.get(&partition.key()).unwrap_or(&begun))
-                })
-                .collect_map();
+            let offline = Trigger::Automatic.select(&snapshot.image);
+            let now = Instant::now();
+            let begun = Outage { since: now, recoverable_since: None, is_logged: false };
+            let updated = |partition: &OfflinePartition| {
+                let outage = *outages.get(&partition.key()).unwrap_or(&begun);
+                let recoverable_since = partition
+                    .is_recoverable(&snapshot.image)
+                    .then(|| outage.recoverable_since.unwrap_or(now));
+                (partition.key(), Outage { recoverable_since, ..outage })
+            };
+            outages = offline.iter().map(updated).collect_map();
             let enabled = self.topics_with_unclean_elections(&snapshot.image, &offline);
-            let (electable, stuck): (Vec<_>, Vec<_>) =
-                offline.into_iter().partition(|partition| enabled.contains(&partition.topic));
+            let (electable, stuck): (Vec<_>, Vec<_>) = offline.into_iter().partition(|partition| {
+                enabled.contains(&partition.topic) || partition.is_recoverable(&snapshot.image)
+            });
             self.log_outages(&snapshot.image, &stuck, &mut outages);
             let is_settled =
                 electable.is_empty() && outages.values().all(|outage| outage.is_logged);
-            self.elect_when_ready(snapshot, electable, &outages).await;
+            self.elect_when_ready(snapshot, electable, &enabled, &outages).await;
             tokio::time::sleep(POLL_INTERVAL).await;
             if is_settled && updates.changed().await.is_err() {
                 return;
@@ -151,25 +162,62 @@ impl Elections {
         }
     }
 
+    /// Elects leaders for the partitions that need not wait any longer. `enabled` has the topics
+    /// with `unclean.leader.election.enable`, which do not wait for a replica that is down.
     async fn elect_when_ready(
         &self,
         snapshot: MetadataSnapshot,
-        electable: Vec<OfflinePartition>,
+        mut electable: Vec<OfflinePartition>,
+        enabled: &BTreeSet<TopicId>,
         outages: &BTreeMap<PartitionKey, Outage>,
     ) {
+        let image = &snapshot.image;
+        let session = Duration::from_millis(self.controller.metadata.config().broker_session_ms);
+        let has_waited = |partition: &OfflinePartition| {
+            let Some(outage) = outages.get(&partition.key()) else { return false };
+            if enabled.contains(&partition.topic) {
+                return outage.is_overdue();
+            }
+            let wait = session.saturating_mul(RECOVERY_SESSIONS_MAX);
+            outage.recoverable_since.is_some_and(|since| since.elapsed() >= wait)
+        };
+        electable.retain(|partition| {
+            enabled.contains(&partition.topic)
+                || partition.has_all_replicas(image)
+                || has_waited(partition)
+        });
         if electable.is_empty() {
             return;
         }
+
         let contacts = self.contacts();
-        let mut surveys = self.survey(&snapshot, &contacts, electable).await;
-        let is_overdue = |survey: &Survey| {
-            outages.get(&survey.partition.key()).is_some_and(|outage| outage.is_overdue())
-        };
-        surveys
-            .retain(|survey| survey.is_complete(&snapshot.image, &contacts) || is_overdue(survey));
-        if !surveys.is_empty() {
-            // If this fails, the next scan finds the partitions again.
-            let _ = self.submit(UncleanElection { trigger: Trigger::Config, surveys }).await;
+        let mut surveys = Vec::new();
+        let mut skipped = BTreeSet::new();
+        for survey in self.survey(&snapshot, &contacts, electable).await {
+            if enabled.contains(&survey.partition.topic) {
+                if survey.is_complete(image, &contacts) || has_waited(&survey.partition) {
+                    surveys.push(survey);
+                }
+                continue;
+            }
+            let missing = survey.missing_replicas(image);
+            if survey.allows_recovery(image)
+                && (missing.is_empty() || has_waited(&survey.partition))
+            {
+                skipped.extend(missing);
+                surveys.push(survey);
+            }
+        }
+        if surveys.is_empty() {
+            return;
+        }
+
+        // If this fails, the next scan finds the partitions again.
+        let submitted = self.submit(UncleanElection { trigger: Trigger::Automatic, surveys }).await;
+        if submitted.is_ok() {
+            for replica in skipped {
+                self.partitions.notices().log_once(&Notice::RecoveryTimeout { replica });
+            }
         }
     }
 
@@ -229,7 +277,7 @@ impl Elections {
         offline: Vec<OfflinePartition>,
     ) -> Vec<Survey> {
         let mut by_broker: BTreeMap<(BrokerId, BrokerEpoch), Vec<PartitionKey>> = BTreeMap::new();
-        for partition in offline.iter().filter(|partition| partition.candidates.len() > 1) {
+        for partition in &offline {
             for candidate in &partition.candidates {
                 by_broker
                     .entry((candidate.broker, candidate.epoch))
@@ -331,7 +379,12 @@ pub(super) fn contacts_of(me: BrokerId, incarnation: Uuid, peers: &Peers) -> Con
 }
 
 fn end_of(log: &Log) -> ResponseLog {
+    let skipped_count = log.epoch_starts().count().saturating_sub(REPORTED_EPOCHS_MAX);
+    let epochs = log.epoch_starts().skip(skipped_count);
     ResponseLog {
+        epochs: epochs
+            .map(|(epoch, start)| EpochStart { epoch: epoch.get(), start_offset: start.get() })
+            .collect(),
         last_epoch: log.latest_epoch().map_or(-1, LeaderEpoch::get),
         end_offset: log.end().get(),
         is_damaged: log.repair_stage().is_some(),
@@ -339,9 +392,11 @@ fn end_of(log: &Log) -> ResponseLog {
 }
 
 fn report_of(log: &ResponseLog) -> LogReport {
+    let parse = |it: &EpochStart| LeaderEpoch::new(it.epoch).zip(Offset::new(it.start_offset));
     match Offset::new(log.end_offset) {
         Some(end) => LogReport::Open {
             last_epoch: LeaderEpoch::new(log.last_epoch),
+            epochs: log.epochs.iter().filter_map(parse).collect(),
             end,
             is_damaged: log.is_damaged,
         },

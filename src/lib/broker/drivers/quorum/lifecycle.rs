@@ -13,16 +13,13 @@ use tokio::time::Instant;
 
 use crate::broker::error::{ControlError, MetadataError, StartError};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::partitions::{IncompleteLogs, Partitions};
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::Notice;
 use crate::config::{Layers, Settings, TopicConfig};
-use crate::controller::{
-    BrokerRef, Command, ControllerError, LogCondition, Partition, Registration, Reply,
-};
+use crate::controller::{BrokerRef, Command, ControllerError, LogCondition, Registration, Reply};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
@@ -30,9 +27,7 @@ use crate::log::{DataFolder, Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
-use crate::types::{
-    BrokerEpoch, BrokerId, Clock as _, CollectMap as _, PartitionIndex, SystemClock, TopicId,
-};
+use crate::types::{BrokerEpoch, BrokerId, Clock as _, SystemClock};
 use crate::wire::api::k30006_broker_report::LogEpoch;
 
 use super::controller::{BrokerHeartbeat, HeartbeatReply, Intent};
@@ -53,9 +48,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(500);
 const DEATH_PROOF_TTL_MIN: Duration = Duration::from_millis(1_500);
 /// How long client requests wait for fresh metadata after a process pause.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// For how many session timeouts a partition whose replica here is empty waits for an offline
-/// replica that may have its records.
-const RECOVERY_SESSIONS_MAX: u32 = 5;
 /// How long a start waits for the controller to record this node's replica limit.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a start waits for the clocks of brokers that neither respond nor refuse the connection.
@@ -84,7 +76,6 @@ pub struct Lifecycle {
     pub controller: ControllerClient,
     pub peers: Arc<Peers>,
     pub partitions: Partitions,
-    pub tasks: Tasks,
     pub initial_voters: BTreeSet<BrokerId>,
 }
 
@@ -92,11 +83,13 @@ impl Lifecycle {
     /// Registers the broker, opens its partitions, and waits until it is unfenced. Waits
     /// indefinitely for a controller.
     pub async fn join(
-        self: &Arc<Self>,
+        &self,
         endpoints: BrokerEndpoints,
         settings: &Settings,
     ) -> Result<(), StartError> {
         let none = Settings::new();
+        let layers = Layers { node: &none, cluster: &none, fixed: settings };
+        let min_in_sync = TopicConfig::read(&layers, &none).min_insync_replicas;
         let registration = Registration {
             broker: self.metadata.node_id(),
             incarnation: self.quorum.incarnation(),
@@ -105,15 +98,14 @@ impl Lifecycle {
             listeners: endpoints.listeners,
             internal: endpoints.internal,
             rack: self.metadata.config().rack.clone(),
-            min_in_sync: Some(
-                TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: settings }, &none)
-                    .min_insync_replicas,
-            ),
+            min_in_sync: Some(min_in_sync.unwrap_or(1)),
+            has_default_min_isr: min_in_sync.is_none(),
         };
         let incarnation = host::select! {
             incarnation = self.register(&registration) => incarnation,
             never = self.log_waiting() => match never {},
         };
+        self.quorum.registration.get_or_init(|| registration.clone());
         self.warn_about_peers();
         let data = self.partitions.dir().path();
         let is_recovering = recovery::is_pending(data);
@@ -136,7 +128,7 @@ impl Lifecycle {
             incomplete = opened?;
         }
 
-        let empty_logs_report = self.report_incomplete_logs(&registration, &incomplete).await;
+        self.report_incomplete_logs(&registration, &incomplete).await;
         if is_recovering {
             self.controller.report(self.log_epochs()).await;
             recovery::finish(data)
@@ -147,26 +139,21 @@ impl Lifecycle {
             let _ = tokio::time::timeout(REPORT_TIMEOUT, self.controller.report(Vec::new())).await;
         }
 
-        let incarnation = self.wait_until_unfenced(incarnation, &registration, &incomplete).await?;
-        if let Some(report) = empty_logs_report {
-            self.tasks.spawn(Arc::clone(self).expire_recovery_waits(incarnation, report));
-        }
-        Ok(())
+        self.wait_until_unfenced(incarnation, &registration, &incomplete).await
     }
 
-    /// Sends heartbeats until the broker is unfenced, and returns the registration that then
-    /// applies.
+    /// Sends heartbeats until the broker is unfenced.
     async fn wait_until_unfenced(
         &self,
         mut incarnation: BrokerRef,
         registration: &Registration,
         incomplete: &IncompleteLogs,
-    ) -> Result<BrokerRef, StartError> {
+    ) -> Result<(), StartError> {
         loop {
             match self.heartbeat(incarnation, Intent::Serve).await {
                 Ok(HeartbeatReply::Known { fenced: false, index }) => {
                     self.metadata.wait_for(index, Instant::now() + Duration::from_secs(60)).await;
-                    return Ok(incarnation);
+                    return Ok(());
                 }
                 // The controller lets any process replace a fenced registration, so a delayed
                 // request of this node's previous process can replace this one. Nobody would ever
@@ -212,6 +199,23 @@ impl Lifecycle {
             .is_some_and(|broker| broker.epoch > incarnation.epoch)
     }
 
+    /// Tries to take the node id back from another process, such as the machine that this one has
+    /// replaced. The controller agrees once that process is gone.
+    async fn register_again(&self, incarnation: BrokerRef) {
+        let Some(first) = self.quorum.registration.get() else { return };
+        if !self.is_replaced(incarnation) {
+            return;
+        }
+        let again = Registration { logs: LogCondition::Whole(incarnation.epoch), ..first.clone() };
+        // After any failure, the next heartbeat is stale too, and leads here again.
+        let reply = self.controller.control(Command::RegisterBroker(again)).await;
+        if let Ok(Reply::Registered(Ok(epoch))) = reply
+            && let Err(error) = self.adopt(BrokerRef { epoch, ..incarnation })
+        {
+            tracing::error!(target: "klog::broker", node = incarnation.broker.get(), "{error}");
+        }
+    }
+
     /// Stores the broker epoch of a new registration, and uses it for all further requests.
     fn adopt(&self, incarnation: BrokerRef) -> Result<(), StartError> {
         let path = self.partitions.dir().path().join(BROKER_EPOCH);
@@ -223,31 +227,17 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// Tells the controller which logs have lost records, and which are empty. Returns the report
-    /// of the empty ones.
-    async fn report_incomplete_logs(
-        &self,
-        registration: &Registration,
-        logs: &IncompleteLogs,
-    ) -> Option<Registration> {
-        if !logs.short.is_empty() {
-            self.register(&Registration {
-                logs: LogCondition::Short(logs.short.clone()),
-                ..registration.clone()
-            })
-            .await;
-            // If this fails, the next start reports the same logs again.
-            self.partitions.checkpoint_offsets().await;
-        }
-        if logs.bare.is_empty() {
-            return None;
+    /// Tells the controller which logs have lost records.
+    async fn report_incomplete_logs(&self, registration: &Registration, logs: &IncompleteLogs) {
+        if logs.short.is_empty() {
+            return;
         }
         #[cfg(test)]
         Branch::IncompleteLogsReported.reach();
-        let report =
-            Registration { logs: LogCondition::Bare(logs.bare.clone()), ..registration.clone() };
-        self.register(&report).await;
-        Some(report)
+        let logs = LogCondition::Short(logs.short.clone());
+        self.register(&Registration { logs, ..registration.clone() }).await;
+        // If this fails, the next start reports the same logs again.
+        self.partitions.checkpoint_offsets().await;
     }
 
     /// Runs before this node is unfenced, so its own automatic promotion causes no warning.
@@ -279,77 +269,24 @@ impl Lifecycle {
         logs.collect()
     }
 
-    /// Reports empty logs again after a timeout, so that a node that stays offline does not leave
-    /// their partitions leaderless. Most of them never had a record.
-    async fn expire_recovery_waits(
-        self: Arc<Self>,
-        incarnation: BrokerRef,
-        registration: Registration,
-    ) {
-        let LogCondition::Bare(bare) = &registration.logs else { return };
-        // For each log, the offline replica that it waits for, and for how many consecutive checks
-        // it has done so.
-        let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> =
-            bare.iter().map(|log| (*log, None)).collect_map();
-        while !waits.is_empty() {
-            let image = self.metadata.image();
-            let Some(broker) =
-                image.broker(incarnation.broker).filter(|broker| broker.epoch == incarnation.epoch)
-            else {
-                return;
-            };
-
-            let state_of = |(topic, index): &(TopicId, PartitionIndex)| {
-                image.topic_by_id(*topic).and_then(|topic| topic.partition(*index))
-            };
-            // Keep watching while this replica is out of sync, because the listed leader may have
-            // died in the same power failure.
-            waits.retain(|log, _| {
-                state_of(log).is_some_and(|now| {
-                    now.leader.is_none() || now.emptied.contains(&incarnation.broker)
-                })
-            });
-
-            for (log, wait) in &mut waits {
-                let awaited =
-                    state_of(log).filter(|now| now.elr.is_empty()).and_then(Partition::heir);
-                let same_wait = wait.filter(|(before, _)| Some(*before) == awaited);
-                let checks = same_wait.map_or(0, |(_, checks)| checks + 1);
-                *wait = awaited.map(|awaited| (awaited, checks));
-            }
-
-            let timed_out = || {
-                waits.iter().filter_map(|(log, wait)| {
-                    Some((*log, wait.filter(|(_, checks)| *checks >= RECOVERY_SESSIONS_MAX)?.0))
-                })
-            };
-            if broker.is_active()
-                && let Some((_, awaited)) = timed_out().next()
-            {
-                let logs = LogCondition::Bare(timed_out().map(|(log, _)| log).collect());
-                let report = Command::RegisterBroker(Registration { logs, ..registration.clone() });
-                // If this fails, the next check retries.
-                if self.controller.control(report).await.is_ok() {
-                    self.partitions.notices().log_once(&Notice::RecoveryTimeout { heir: awaited });
-                }
-            }
-            tokio::time::sleep(Duration::from_millis(self.metadata.config().broker_session_ms))
-                .await;
-        }
-    }
-
     /// Logs which voters the node is waiting for, so that it does not appear to hang.
     async fn log_waiting(&self) -> Infallible {
         tokio::time::sleep(WAITING_WARN_AFTER).await;
         // A joining node knows the voters only from its configuration.
         let mut others = self.quorum.roles.members().voters;
+        let is_only_voter = others.iter().eq([&self.metadata.node_id()]);
         others.extend(&self.initial_voters);
         others.remove(&self.metadata.node_id());
         if !others.is_empty() {
-            let reasons = others
+            let mut reasons: String = others
                 .into_iter()
-                .filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)));
-            self.partitions.notices().log_once(&Notice::WaitingForQuorum(reasons.collect()));
+                .filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)))
+                .collect();
+            if is_only_voter {
+                reasons += "; this node's metadata has it as the only voter, but may be an old \
+                    backup: start another node of --peers, or list only this node if no other votes";
+            }
+            self.partitions.notices().log_once(&Notice::WaitingForQuorum(reasons));
         } else if recovery::is_pending(self.partitions.dir().path()) {
             let reason = "; this node has discarded its metadata, and knows no other voter: start \
                  them, and list them in --peers";
@@ -517,6 +454,7 @@ impl Lifecycle {
                         self.end_isolation(index, sent + interval).await;
                     } else if let Ok(Ok(HeartbeatReply::Stale)) = response {
                         self.partitions.notices().log_once(&Notice::Unregistered);
+                        self.register_again(incarnation).await;
                     }
                 }
                 _ = self.quorum.roles.changed_from(role) => continue,
@@ -710,6 +648,6 @@ impl Lifecycle {
 
 /// Returns whether the data directory has never been used. Having no partitions is not enough: a
 /// power failure can lose new ones, and may leave the epoch file empty.
-pub(super) fn is_new_disk(dir: &DataFolder) -> bool {
+fn is_new_disk(dir: &DataFolder) -> bool {
     !dir.path().join(BROKER_EPOCH).exists() && dir.partitions().is_ok_and(|found| found.is_empty())
 }

@@ -4,7 +4,8 @@
 //! * `applier`: the thread that applies committed entries.
 //! * `controller`: the task that decides commands while this node is the leader.
 //! * `client`: sends commands to the controller, wherever it is.
-//! * `elections`: unclean elections, which need the replicas' reports.
+//! * `confirm`: proves that this node's metadata is current.
+//! * `elections`: elections from outside the ISR, which need the replicas' reports.
 //! * `lifecycle`: registration, heartbeats and controlled shutdown.
 //! * `membership`, `voters`: automatic and explicit changes of the members.
 //! * `peer_reports`: asks the other nodes for their voters, which may be newer than this node's.
@@ -14,6 +15,7 @@
 mod applied_index;
 mod applier;
 mod client;
+mod confirm;
 mod controller;
 mod driver;
 mod elections;
@@ -52,7 +54,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use std::time::Duration;
 
@@ -67,7 +69,7 @@ use crate::broker::runtime::supervisor::{Supervisor, joined};
 use crate::broker::state::metadata::{Metadata, must_fetch_metadata};
 use crate::broker::state::peers::Peers;
 use crate::broker::telemetry::notices::{Notice, Notices};
-use crate::controller::BrokerRef;
+use crate::controller::{BrokerRef, Registration};
 use crate::host;
 use crate::host::thread::{self, Receiver, Thread};
 use crate::os::FolderDisk;
@@ -99,6 +101,8 @@ pub struct QuorumHandle {
     /// A random id of this process, which distinguishes it from earlier runs of the node.
     incarnation: Uuid,
     life: Arc<Mutex<Option<BrokerRef>>>,
+    /// The parameters with which this process first registered.
+    registration: Arc<OnceLock<Registration>>,
     /// Whether this node is isolated, so that the controller may have moved its partitions'
     /// leadership without its knowledge.
     isolated: watch::Sender<bool>,
@@ -109,6 +113,8 @@ pub struct QuorumHandle {
     controller_session_ms: Arc<AtomicU64>,
     /// The last acknowledged heartbeat.
     last_ack: Arc<Mutex<Option<HeartbeatAck>>>,
+    /// Held while the controller is asked to confirm this node's metadata.
+    last_confirmation: Arc<tokio::sync::Mutex<confirm::LastConfirmation>>,
     /// Whether this node has begun to shut down.
     is_stopping: Arc<AtomicBool>,
     /// Held while the controller decides on a change of members.
@@ -129,8 +135,8 @@ pub struct QuorumParts {
     controller: mpsc::Receiver<controller::ControllerRequest>,
 }
 
-// Users of earlier klog releases may rely on these auto traits. Only `changing_members` lacks them,
-// and it guards no data.
+// Users of earlier klog releases may rely on these auto traits. Only the async locks lack them,
+// and a panic cannot leave their data inconsistent.
 impl std::panic::UnwindSafe for QuorumHandle {}
 impl std::panic::RefUnwindSafe for QuorumHandle {}
 
@@ -183,6 +189,8 @@ impl QuorumHandle {
             failed: watch::channel(None).0,
             incarnation,
             life: Arc::default(),
+            registration: Arc::default(),
+            last_confirmation: Arc::default(),
             isolated: watch::channel(false).0,
             pause_detector: Arc::new(pause::PauseDetector::new()),
             controller_session_ms: Arc::default(),
@@ -425,7 +433,6 @@ pub async fn maintain_peer_connections(
         );
         addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
         addresses.extend(initial_voters.clone());
-        drop(image);
 
         for (&id, address) in &addresses {
             let is_new = peers.learn(id, address);
@@ -444,6 +451,11 @@ pub async fn maintain_peer_connections(
                 });
             }
         }
+
+        for broker in image.brokers() {
+            peers.set_registered(broker.id, broker.incarnation);
+        }
+        drop(image);
 
         // An unregistered voter may still be needed to commit its own removal.
         let members = handle.roles.members();

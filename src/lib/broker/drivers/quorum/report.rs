@@ -1,5 +1,5 @@
-//! Sends and handles BrokerReport: a broker's replica limit and static cordon, and the leader
-//! epochs that its logs have from discarded metadata.
+//! Sends and handles BrokerReport: a broker's replica limit and static cordon, the leader epochs
+//! that its logs have from discarded metadata, and the trims that a replica has missed.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -7,12 +7,16 @@ use std::time::Duration;
 use crate::broker::error::ControlError;
 use crate::broker::storage::capacity::replica_capacity;
 use crate::broker::to_wire;
-use crate::controller::{Annotation, InternalCommand};
+use crate::controller::{Annotation, InternalCommand, Reply, Trim};
 use crate::host;
-use crate::types::{BrokerId, LeaderEpoch, PartitionIndex};
-use crate::wire::api::k30006_broker_report::{BrokerReportRequest, BrokerReportResponse, LogEpoch};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use crate::wire::api::k30006_broker_report::{
+    BrokerReportRequest, BrokerReportResponse, LogEpoch, TrimmedLog,
+};
+use crate::wire::error::ErrorCode;
 
 use super::ControllerClient;
+use super::controller::AnyCommand;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -28,33 +32,54 @@ impl ControllerClient {
     /// the controller is too old for it.
     pub(super) async fn report(&self, logs: Vec<LogEpoch>) {
         let me = self.metadata.node_id();
-        let is_cordoned = self.metadata.has_static_cordon();
-        let request = BrokerReportRequest {
-            replica_limit: i64::try_from(replica_limit()).unwrap_or(i64::MAX),
-            logs,
-            is_cordoned,
-        };
+        let request = BrokerReportRequest { logs, ..self.report_request() };
         while !request.logs.is_empty()
             || self.replica_limit_of(me) != Some(replica_limit())
-            || self.has_static_cordon(me) != is_cordoned
+            || self.has_static_cordon(me) != request.is_cordoned
         {
-            let response = match self.controller_id() {
-                Some(controller) if controller == me => {
-                    Some(self.handle_report(me, &request).await)
-                }
-                // A controller that supports this API records its own limit with its first change.
-                Some(controller) if self.replica_limit_of(controller).is_none() => return,
-                Some(controller) => {
-                    let call = self.peers.call_dedicated(controller, 0, &request);
-                    tokio::time::timeout(TIMEOUT, call).await.ok().and_then(Result::ok)
-                }
-                None => None,
-            };
+            // A controller that supports this API records its own limit with its first change.
+            let is_too_old = |id: BrokerId| id != me && self.replica_limit_of(id).is_none();
+            if self.controller_id().is_some_and(is_too_old) {
+                return;
+            }
+            let response = self.send_report(&request).await;
             if response.is_some_and(|response| response.error_code == 0) {
                 return;
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
+    }
+
+    /// Stores trims in the metadata, and retries until the controller responds. Returns `false` if
+    /// one of the partitions has a new leader epoch.
+    pub(crate) async fn report_trims(&self, trims: Vec<TrimmedLog>) -> bool {
+        let request = BrokerReportRequest { trims, ..self.report_request() };
+        loop {
+            let response = self.send_report(&request).await;
+            match response.map(|response| ErrorCode::from(response.error_code)) {
+                Some(ErrorCode::None) => return true,
+                Some(ErrorCode::FencedLeaderEpoch) => return false,
+                Some(_) | None => tokio::time::sleep(RETRY_BACKOFF).await,
+            }
+        }
+    }
+
+    fn report_request(&self) -> BrokerReportRequest {
+        BrokerReportRequest {
+            replica_limit: i64::try_from(replica_limit()).unwrap_or(i64::MAX),
+            is_cordoned: self.metadata.has_static_cordon(),
+            ..BrokerReportRequest::default()
+        }
+    }
+
+    /// Returns `None` if no controller responds.
+    async fn send_report(&self, request: &BrokerReportRequest) -> Option<BrokerReportResponse> {
+        let controller = self.controller_id()?;
+        if controller == self.metadata.node_id() {
+            return Some(self.handle_report(controller, request).await);
+        }
+        let call = self.peers.call_dedicated(controller, 0, request);
+        tokio::time::timeout(TIMEOUT, call).await.ok()?.ok()
     }
 
     /// Reports the replica limit and the cordon whenever the metadata lacks them, as it does when
@@ -73,7 +98,7 @@ impl ControllerClient {
         request: &BrokerReportRequest,
     ) -> BrokerReportResponse {
         let error_code = match self.commit_report(broker, request).await {
-            Ok(()) => 0,
+            Ok(code) => code.code(),
             Err(error) => to_wire::control(&error).code(),
         };
         BrokerReportResponse { error_code }
@@ -83,7 +108,7 @@ impl ControllerClient {
         &self,
         broker: BrokerId,
         request: &BrokerReportRequest,
-    ) -> Result<(), ControlError> {
+    ) -> Result<ErrorCode, ControlError> {
         if self.has_static_cordon(broker) != request.is_cordoned {
             let cordon = Annotation::StaticCordon(broker, request.is_cordoned);
             self.commit_locally(InternalCommand::Annotate(cordon)).await?;
@@ -104,7 +129,21 @@ impl ControllerClient {
             let logs = request.logs.iter().filter_map(parse).collect();
             self.commit_locally(InternalCommand::RecoverLogs(broker, logs)).await?;
         }
-        Ok(())
+
+        if !request.trims.is_empty() {
+            let parse = |log: &TrimmedLog| {
+                let leader_epoch = LeaderEpoch::new(log.leader_epoch)?;
+                let trim = Trim { leader_epoch, start: Offset::new(log.start_offset)? };
+                Some((log.topic_id, PartitionIndex::new(log.partition)?, trim))
+            };
+            let trims =
+                InternalCommand::RecordTrims(request.trims.iter().filter_map(parse).collect());
+            let done = self.submit(AnyCommand::Internal(trims)).await?;
+            if let Reply::Broker(Err(rejection)) = done.reply {
+                return Ok(to_wire::refusal(&rejection));
+            }
+        }
+        Ok(ErrorCode::None)
     }
 
     fn has_static_cordon(&self, broker: BrokerId) -> bool {

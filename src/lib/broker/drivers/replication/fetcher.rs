@@ -683,6 +683,7 @@ mod tests {
             leader: Some(leader),
             leader_epoch: epoch.next(),
             partition_epoch: 9,
+            replication_factor: replicas.len(),
             isr: replicas.clone(),
             replicas,
             eligible: BTreeMap::new(),

@@ -105,6 +105,8 @@ struct PeerState {
     refused_at: Option<Instant>,
     /// The incarnation id from the last handshake.
     incarnation: Uuid,
+    /// The incarnation id of the process that is registered under the peer's id.
+    registered: Option<Uuid>,
     /// Notified when the peer connects to this node, which ends the reconnect backoff.
     called: Arc<Notify>,
 }
@@ -228,6 +230,13 @@ impl Peers {
             address.clone_into(&mut entry.address);
         }
         is_new
+    }
+
+    /// Records which process is registered under a known peer's id.
+    pub(crate) fn set_registered(&self, id: BrokerId, incarnation: Uuid) {
+        if let Some(known) = self.known().get_mut(&id) {
+            known.registered = Some(incarnation);
+        }
     }
 
     /// Forgets a peer that has left the cluster.
@@ -603,10 +612,17 @@ impl Peers {
 
     /// Retries the peer's known address until it responds or the peer is forgotten. The caller at
     /// the other address may have been a second process with the same node id.
+    ///
+    /// A caller that is registered is the node. Whatever starts at the known address is then the
+    /// second process, such as the machine that the caller has replaced.
     async fn dial_until_reachable(&self, to: BrokerId) -> Result<PeerConnection, PeerError> {
         loop {
             tokio::time::sleep(BACKOFF_MAX).await;
             let (address, _) = self.address(to)?;
+            let is_registered = |known: &PeerState| known.registered == Some(known.incarnation);
+            if self.known().get(&to).is_some_and(is_registered) {
+                continue;
+            }
             if let Ok(connection) = self.dial_persistent(&address, to).await {
                 return Ok(connection);
             }

@@ -22,9 +22,10 @@ fn leader(dir: &Path) -> Arc<Partition> {
         isr: ids.into(),
         replicas: ids.into(),
         removing: [].into(),
+        replication_factor: ids.len(),
         eligible: [].into(),
     };
-    let rules = ReplicaConfig { min_in_sync: 1, lag_ms_max: 30_000, elects_uncleanly: false };
+    let rules = ReplicaConfig { min_in_sync: Some(1), lag_ms_max: 30_000, elects_uncleanly: false };
     let replica = Replica::new(
         ids[0],
         TICK,

@@ -233,41 +233,6 @@ impl Partitions {
         }
         short
     }
-
-    /// Returns the empty replicas of replicated partitions that may have held records.
-    ///
-    /// That is the case after a power failure, because checkpoints lag behind the newest records.
-    /// An empty ISR reveals an earlier power failure if the start that followed it was interrupted.
-    /// It is also the case for the logs in `short`.
-    pub(super) fn find_emptied(
-        &self,
-        image: &ClusterImage,
-        checkpointed: &CheckpointedOffsets,
-        short: &[(TopicId, PartitionIndex)],
-    ) -> Vec<(TopicId, PartitionIndex)> {
-        let table = self.table();
-        let short = BTreeSet::from_iter(short);
-        let mut bare = Vec::new();
-        for topic in image.topics() {
-            let Some(opened) = table.topic_by_id(topic.id) else { continue };
-            for (index, state) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
-                let is_unsure = checkpointed.shutdown == Shutdown::PowerLost
-                    || state.isr.is_empty()
-                    || short.contains(&(topic.id, index));
-                if state.replicas.len() > 1
-                    && is_unsure
-                    && state.replicas.contains(&self.shared.me)
-                    && opened
-                        .partition(index.get())
-                        .and_then(|opened| opened.with_log(Log::end))
-                        .is_none_or(|end| end == Offset::ZERO)
-                {
-                    bare.push((topic.id, index));
-                }
-            }
-        }
-        bare
-    }
 }
 
 /// The topics that are known at startup to be deleted, from the replayed metadata log or from the
@@ -299,9 +264,6 @@ pub struct IncompleteLogs {
     /// Logs that have lost committed records. See
     /// [`LogCondition::Short`](crate::controller::LogCondition::Short).
     pub short: Vec<(TopicId, PartitionIndex)>,
-    /// Empty logs that may have lost records in a power failure. See
-    /// [`LogCondition::Bare`](crate::controller::LogCondition::Bare).
-    pub bare: Vec<(TopicId, PartitionIndex)>,
 }
 
 /// The result of [`Partitions::scan_directories`].

@@ -1,6 +1,7 @@
 //! Scripted runs of whole nodes. Each reproduces one situation, whatever the seed. Waiting for a
 //! timeout costs nothing.
 
+mod best_copy;
 mod busy_loops;
 mod groups;
 mod hung_disks;

@@ -1,9 +1,12 @@
 //! Judges an observation. A check is healthy only if nothing that it covers is unknown.
 
+use klog::client::{ErrorCode, LogDirInfo};
 use klog::types::TopicPartition;
+use klog::types::limits::DISK_ROOM_BYTES_MIN;
 use serde::Serialize;
 
 use super::observe::{BrokerState, Controller, Observation, Registrations, Visibility};
+use super::transactions::Transactions;
 use crate::output::report::{Row, count_of};
 
 /// The most partitions or topics that a check names.
@@ -45,6 +48,8 @@ pub fn all(observed: &Observation) -> Vec<Check> {
         ("topics", topics(observed)),
         ("leaders", partitions(observed, &observed.offline, "offline")),
         ("replicas", partitions(observed, &observed.under_replicated, "under-replicated")),
+        ("disks", disks(observed)),
+        ("transactions", transactions(observed)),
     ];
     checks.into_iter().map(|(check, (status, detail))| Check { check, status, detail }).collect()
 }
@@ -121,6 +126,66 @@ fn partitions(observed: &Observation, affected: &[TopicPartition], what: &str) -
         (Status::Unknown, format!("{counted} in metadata that may be outdated"))
     } else {
         (Status::Healthy, counted)
+    }
+}
+
+fn disks(observed: &Observation) -> (Status, String) {
+    let (dirs, errors) = match &observed.log_dirs {
+        Ok(described) => described,
+        Err(error) => return (Status::Unknown, error.to_string()),
+    };
+    // A file system that reports no size is assumed to have space, as the broker does.
+    let is_full = |dir: &&LogDirInfo| {
+        dir.total_bytes > Some(0)
+            && dir.usable_bytes.is_some_and(|bytes| bytes.unsigned_abs() < DISK_ROOM_BYTES_MIN)
+    };
+    let full = dirs.iter().filter(is_full);
+    let mut problems: Vec<String> =
+        full.map(|dir| format!("{} on broker {} is full", dir.path, dir.broker)).collect();
+    let mut unknown = Vec::new();
+    for (id, error) in errors {
+        if error.code() == Some(ErrorCode::KafkaStorageError) {
+            problems.push(format!("a log directory of broker {id} has failed or is not writable"));
+        } else if !error.is_unsupported() {
+            unknown.push(format!("broker {id}: {error}"));
+        }
+    }
+
+    let measured_count = dirs.iter().filter(|dir| dir.usable_bytes.is_some()).count();
+    if !problems.is_empty() {
+        (Status::Unhealthy, problems.join("; "))
+    } else if !unknown.is_empty() {
+        (Status::Unknown, unknown.join("; "))
+    } else if dirs.is_empty() && errors.is_empty() {
+        // Every broker has a log directory, and lists none if the user lacks this right.
+        (Status::Unknown, "this user may not describe the cluster".to_owned())
+    } else if measured_count == 0 {
+        (Status::Healthy, "the brokers do not report their free space".to_owned())
+    } else {
+        (Status::Healthy, format!("0 of {measured_count} full"))
+    }
+}
+
+fn transactions(observed: &Observation) -> (Status, String) {
+    let hanging = match &observed.transactions {
+        Transactions::Hanging(hanging) => hanging,
+        Transactions::Unsupported => {
+            return (Status::Healthy, "the brokers cannot list hanging ones".to_owned());
+        }
+        Transactions::Unknown(reason) => return (Status::Unknown, reason.clone()),
+    };
+    let has_seen_all = matches!(observed.visibility, Visibility::All)
+        && observed.offline.is_empty()
+        && observed.brokers.iter().all(|broker| broker.state != BrokerState::Unreachable);
+    if !hanging.is_empty() {
+        let named: Vec<String> =
+            hanging.iter().map(|(tp, offset)| format!("{tp} at offset {offset}")).collect();
+        let fix = "klog txn abort -t TOPIC -p PARTITION -o OFFSET";
+        (Status::Unhealthy, format!("{} hanging: {}; run '{fix}'", named.len(), name_some(&named)))
+    } else if has_seen_all {
+        (Status::Healthy, "0 hanging".to_owned())
+    } else {
+        (Status::Unknown, "0 hanging in the checked partitions".to_owned())
     }
 }
 

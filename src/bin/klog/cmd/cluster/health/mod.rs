@@ -1,7 +1,9 @@
-//! `klog cluster health`: checks the controller, brokers and partitions of any cluster.
+//! `klog cluster health`: checks the controller, brokers, partitions, disks and transactions of any
+//! cluster.
 
 mod checks;
 mod observe;
+mod transactions;
 
 use serde::Serialize;
 
@@ -36,13 +38,15 @@ struct HealthJson<'a> {
 pub fn command() -> Subcommand {
     Subcommand::new("health", "Check any cluster for missing brokers and replicas", run)
         .details(
-            "Exits with 1 if there is no controller, a broker is missing or unreachable, or a \
-             partition is offline or under-replicated. A broker is missing if the metadata does \
+            "Exits with 1 if there is no controller, a broker is missing or unreachable, a \
+             partition is offline or under-replicated, a disk is full or has failed, or a \
+             transaction is hanging. A broker is missing if the metadata does \
              not list it, but it has replicas or is still registered. Kafka before 4.0 cannot \
              list a stopped broker that has no replicas. A replica that a reassignment is adding \
              does not make its partition under-replicated.\n\n\
              It also exits with 1 if the health is unknown. To see everything, the user needs the \
-             right to describe the cluster and all topics.",
+             right to describe the cluster and all topics. While a transaction is open, it also \
+             needs to read its topics and to describe all transactional ids.",
         )
         .examples(&[
             ("klog cluster health -b kafka.example:9092", "Check a remote Apache Kafka cluster"),

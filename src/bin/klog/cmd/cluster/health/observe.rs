@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, Topics, concurrently};
+use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, LogDirInfo, Topics, concurrently};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
 
+use super::transactions::Transactions;
 use crate::cmd::cluster::quorum::fetch_quorum;
 use crate::cmd::topic::Reassignments;
 use crate::context::Context;
 use crate::session::Session;
 
 /// How long one broker may take to respond.
-const BROKER_TIMEOUT: Duration = Duration::from_secs(8);
+pub(super) const BROKER_TIMEOUT: Duration = Duration::from_secs(8);
 /// A name that no ACL is likely to mention. Only a user with rights on all topics may describe it.
 const PROBE_TOPIC: &str = "4f1c9e-klog-health-probe";
 
@@ -28,7 +29,12 @@ pub struct Observation {
     pub offline: Vec<TopicPartition>,
     pub under_replicated: Vec<TopicPartition>,
     pub visibility: Visibility,
+    pub log_dirs: Result<LogDirs, ClientError>,
+    pub transactions: Transactions,
 }
+
+/// The brokers' log directories, and the error of each broker that has not described all of its own.
+pub type LogDirs = (Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>);
 
 pub enum Controller {
     Active,
@@ -104,8 +110,16 @@ impl Observation {
             .collect();
         add_replica_holders(&mut brokers, &cluster);
         let registrations = add_fenced(&mut brokers, &session, &up);
-        let visibility = check_visibility(&session, &cluster, &up, &registrations)
+        let admin = session.client.admin().within(BROKER_TIMEOUT);
+        let log_dirs = session.block_on(admin.describe_log_dirs());
+        let visibility = check_visibility(&session, &cluster, &up, &registrations, &log_dirs)
             .unwrap_or_else(|error| Visibility::Failed(error.to_string()));
+        let transactions = match controller {
+            Controller::Absent => Transactions::Unknown("not checked without a controller".into()),
+            Controller::Active | Controller::Unknown(_) => {
+                Transactions::fetch(&session, &led_by(&cluster, &up))
+            }
+        };
 
         let mut observed = Observation {
             controller,
@@ -116,6 +130,8 @@ impl Observation {
             offline: Vec::new(),
             under_replicated: Vec::new(),
             visibility,
+            log_dirs,
+            transactions,
         };
         observed.add_partitions(&session, &cluster);
         Ok(observed)
@@ -141,6 +157,21 @@ impl Observation {
             }
         }
     }
+}
+
+/// Returns the partitions whose leader is one of `brokers`.
+fn led_by(cluster: &Cluster, brokers: &[BrokerId]) -> Vec<TopicPartition> {
+    let mut tps = Vec::new();
+    for topic in cluster.topics.values() {
+        let led =
+            topic.partitions.iter().filter(|it| it.leader.is_some_and(|id| brokers.contains(&id)));
+        tps.extend(led.map(|partition| topic.tp(partition)));
+    }
+    tps
+}
+
+pub(super) fn is_deleted(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
 }
 
 type Brokers = BTreeMap<BrokerId, BrokerHealth>;
@@ -206,18 +237,18 @@ fn check_visibility(
     cluster: &Cluster,
     up: &[BrokerId],
     registrations: &Registrations,
+    log_dirs: &Result<LogDirs, ClientError>,
 ) -> Result<Visibility, ClientError> {
-    let is_deleted = |code: &ErrorCode| {
-        matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
-    };
-    let failed = cluster.failed.iter().filter(|(_, code)| !is_deleted(code));
+    let failed = cluster.failed.iter().filter(|(_, code)| !is_deleted(**code));
     let failed: Vec<String> = failed.map(|(name, code)| format!("{name} ({code})")).collect();
     if !failed.is_empty() {
         return Ok(Visibility::Undescribed(failed));
     }
 
-    let admin = session.client.admin().within(BROKER_TIMEOUT);
-    let (dirs, errors) = session.block_on(admin.describe_log_dirs())?;
+    let (dirs, errors) = match log_dirs {
+        Ok(described) => described,
+        Err(error) => return Ok(Visibility::Failed(error.to_string())),
+    };
     let has_listed = |id: &BrokerId| dirs.iter().any(|dir| dir.broker == *id);
     // Every broker has a log directory, and lists none if the user may not describe the cluster.
     let is_denied = |id: &BrokerId| match errors.get(id) {
