@@ -106,7 +106,7 @@ pub use monitor::watch::{Change, Watch};
 #[doc(hidden)]
 pub use positions::PositionCheck;
 pub use security::issuer::TokenIssuer;
-pub use store::data_dir::{cluster_id, has_quorum};
+pub use store::data_dir::{cluster_id, has_quorum, has_records};
 #[doc(hidden)]
 pub use store::home::on_lock_wait;
 pub use store::home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};

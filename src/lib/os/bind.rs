@@ -11,7 +11,7 @@ use std::task::Poll;
 
 use rustix::net::{AddressFamily, SocketType, sockopt};
 
-use super::sys;
+use super::{bridges, sys};
 use crate::host::net::{self, TcpStream};
 use crate::types::OrderBy as _;
 
@@ -76,7 +76,7 @@ pub fn is_ipv6_loopback_in_use(address: SocketAddr) -> bool {
     ipv6_loopback_of(address).is_some_and(|loopback| is_in_use(loopback) || is_overlapped(loopback))
 }
 
-/// Accepts the connections of one listener from its one or two sockets.
+/// Accepts the connections of one listener from all of its sockets.
 #[derive(Debug)]
 pub struct Acceptor {
     address: SocketAddr,
@@ -90,6 +90,21 @@ impl Acceptor {
         let address = listener.local_addr()?;
         let sockets = [listener].into_iter().chain(ipv6_loopback).map(net::TcpListener::from_std);
         Ok(Acceptor { address, sockets: sockets.collect::<io::Result<_>>()? })
+    }
+
+    /// Also listens on the container bridges, if this process belongs to a local cluster that
+    /// exposes the listener there.
+    pub fn with_requested_bridges(mut self) -> io::Result<Acceptor> {
+        let port = self.address.port();
+        if !bridges::is_bridged(port) {
+            return Ok(self);
+        }
+        for ip in bridges::bridge_addresses()? {
+            let socket = bind_exclusive((ip, port).into())
+                .map_err(|error| io::Error::new(error.kind(), format!("{ip}:{port}: {error}")))?;
+            self.sockets.push(net::TcpListener::from_std(socket)?);
+        }
+        Ok(self)
     }
 
     /// Listens in a simulation.

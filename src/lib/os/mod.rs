@@ -5,6 +5,7 @@
 
 mod appender;
 mod bind;
+pub(crate) mod bridges;
 mod budget;
 mod compat;
 mod disk;

@@ -102,6 +102,19 @@ pub fn shut_down_reading(stream: &TcpStream) {
     }
 }
 
+/// Also makes writes fail, and tells the peer that the connection has ended.
+pub fn shut_down(stream: &TcpStream) {
+    match stream.descriptor() {
+        Descriptor::Real(fd) => {
+            // This fails only if the peer has already disconnected.
+            let _ = nix::sys::socket::shutdown(fd.as_raw_fd(), Shutdown::Both);
+        }
+        // The simulation has no SASL users, whose sessions alone are ended in this way.
+        #[cfg(test)]
+        Descriptor::Simulated(endpoint) => endpoint.shut_down_reading(),
+    }
+}
+
 pub fn set_keepalive(stream: &TcpStream, keepalive: Keepalive) -> nix::Result<()> {
     match stream.descriptor() {
         Descriptor::Real(fd) => {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::config::{Authorizer, RegistryConfig};
 use super::model::{
-    CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, integer, qualify,
-    split_context, string,
+    CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, has_encryption_rule,
+    integer, qualify, split_context, string,
 };
 use super::references;
 use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method};
@@ -181,6 +181,16 @@ impl RegistryClient {
             }
             Ok(text)
         })
+    }
+
+    /// Returns [`SubjectVersion::encrypts`] for the schema of [`RegistryClient::schema_by_id_for`].
+    pub(super) fn id_encrypts(&self, id: i32, subject: Option<&str>) -> Result<bool> {
+        let path = format!("/schemas/ids/{id}");
+        let response = match self.get(&format!("{path}{}", subject_query(subject))) {
+            Err(error) if error.is_not_found() => self.get(&path)?,
+            response => response?,
+        };
+        Ok(has_encryption_rule(&response))
     }
 
     /// Returns the schema with this GUID, from the cache if possible.

@@ -165,6 +165,8 @@ impl RegistryProperty {
 #[derive(Clone, Debug, Default)]
 pub struct RegistryConfig {
     url: String,
+    /// Whether the registry belongs to a local cluster, so that `https_proxy` does not apply.
+    pub is_local: bool,
     /// Whether to request tokens with the `bearer.auth.*` client credentials.
     uses_oauth: bool,
     /// How to send the SASL credentials of the brokers, if the properties ask for that.
@@ -325,7 +327,11 @@ impl RegistryConfig {
             if let Some(credentials) = self.url_credentials.get(url) {
                 headers.insert(AUTHORIZATION, credentials.clone());
             }
-            HttpEndpoint { url: url.to_owned(), headers: headers.into_iter().collect() }
+            HttpEndpoint {
+                url: url.to_owned(),
+                headers: headers.into_iter().collect(),
+                is_local: self.is_local,
+            }
         };
         self.url.split(',').map(endpoint).collect()
     }

@@ -16,4 +16,4 @@ pub use config::{
 pub use model::{
     COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version, relative_to,
 };
-pub use server::{RegistryServer, RegistryServerConfig, RegistryStartError};
+pub use server::{Authorization, RegistryServer, RegistryServerConfig, RegistryStartError};

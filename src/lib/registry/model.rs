@@ -58,6 +58,8 @@ pub struct SubjectVersion {
     pub deleted: bool,
     /// The schema.
     pub text: SchemaText,
+    /// Whether a data contract rule tells producers to encrypt the record or some of its fields.
+    pub encrypts: bool,
 }
 
 /// A schema identifier that is derived from the schema's content, written as a UUID.
@@ -135,8 +137,19 @@ impl SubjectVersion {
             guid: object["guid"].as_str().and_then(|text| text.parse().ok()),
             deleted: object["deleted"] == true,
             text: SchemaText::from_json(object)?,
+            encrypts: has_encryption_rule(object),
         })
     }
+}
+
+/// Returns whether the `ruleSet` of a schema has an enabled rule of type `ENCRYPT` or
+/// `ENCRYPT_PAYLOAD`.
+pub(super) fn has_encryption_rule(object: &Value) -> bool {
+    let lists = object["ruleSet"].as_object().into_iter().flatten();
+    lists.filter_map(|(_, list)| list.as_array()).flatten().any(|rule| {
+        rule["type"].as_str().is_some_and(|kind| kind.starts_with("ENCRYPT"))
+            && rule["disabled"] != true
+    })
 }
 
 impl fmt::Display for Guid {

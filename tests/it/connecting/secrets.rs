@@ -41,9 +41,41 @@ fn a_saved_sasl_secret_is_inherited_only_by_a_registry_of_the_profile_or_the_com
         assert!(registry.requests().is_empty(), "{secret}");
         user.ok(&format!("schema get id:1 -F file --registry {url}"));
         user.ok(&format!("profile set p -X schema.registry.url={url}"));
+        user.run("schema get id:1 -F file").assert_failure(2, &["only file asks for that"]);
+        user.ok(&format!("profile set p -F file -X schema.registry.url={url}"));
         user.ok("schema get id:1 -F file");
         assert_eq!(authorizations(&registry), [BASIC; 2], "{secret}");
     }
+}
+
+#[test]
+fn no_sequence_of_imports_sends_a_saved_password_to_a_registry() {
+    let node = Node::start();
+    let registry = registry();
+    let url = format!("schema.registry.url={}", registry.url);
+    let parts = [url.as_str(), INHERIT, "sasl.password=s3cret"];
+    for (last, flag) in [(0, "-F"), (1, "-F"), (1, "-X"), (2, "-F"), (2, "-X")] {
+        let user = User::new();
+        user.ok(&format!("profile set p -b {} -X sasl.username=app", node.address()));
+        for part in parts.iter().filter(|part| **part != parts[last]) {
+            user.write("file", part);
+            user.ok("profile set p -F file");
+        }
+        user.write("file", parts[last]);
+        let set =
+            format!("profile set p {flag} {}", if flag == "-F" { "file" } else { parts[last] });
+        user.run(&set).assert_failure(2, &["are not sent to", &registry.url]);
+
+        user.ok(&format!("{set} -X {url}"));
+        user.ok("profile set p -X sasl.password=s3cret");
+        user.ok("schema get id:1 --profile p");
+    }
+    // One file may bring the registry together with the password.
+    let user = User::new();
+    user.write("file", &parts.join("\n"));
+    user.ok(&format!("profile set p -b {} -X sasl.username=app -F file", node.address()));
+    user.ok("schema get id:1 --profile p");
+    assert_eq!(authorizations(&registry), [BASIC; 6]);
 }
 
 #[test]

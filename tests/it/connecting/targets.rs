@@ -26,18 +26,46 @@ fn a_current_profile_is_named_if_it_hides_a_local_cluster() {
     for words in ["topic list -q", "topic list --profile prod"] {
         assert!(!sandbox.run(words).assert_success().stderr.contains("profile"), "{words}");
     }
-    for (brokers, is_ignored) in [("", true), (prod.address(), true), (up.stdout.trim(), false)] {
-        let output = sandbox
-            .command(&["topic", "list", "-q"])
-            .env("KLOG_CLUSTER", "dev")
-            .env("KLOG_BROKERS", brokers)
-            .output()
-            .unwrap();
-        let stderr = CommandOutput::from_output(&output).assert_success().stderr;
-        assert_eq!(stderr.contains("ignoring KLOG_CLUSTER=dev"), is_ignored, "{brokers}: {stderr}");
-    }
     sandbox.run("profile use").assert_success();
     assert_eq!(sandbox.cluster("up -d -q").assert_success().stderr, "");
+}
+
+#[test]
+fn the_cluster_variable_never_leads_to_other_brokers() {
+    let prod = Node::start();
+    let sandbox = Sandbox::new();
+    let dev = sandbox.cluster("up -d -n 1 --port auto").assert_success().stdout;
+    let dev = dev.trim();
+    sandbox.run(&format!("profile set prod -b {}", prod.address())).assert_success();
+    sandbox.run("profile use prod").assert_success();
+    let with = |cluster: &str, brokers: &str, words: &str| {
+        let mut command = sandbox.command(&Vec::from_iter(words.split(' ')));
+        command.env("KLOG_CLUSTER", cluster).env("KLOG_BROKERS", brokers);
+        CommandOutput::from_output(&command.output().unwrap())
+    };
+    let topics = |brokers: &str| {
+        sandbox
+            .run(&format!("topic list --names --no-headers -b {brokers}"))
+            .assert_success()
+            .stdout
+    };
+    for brokers in [dev, prod.address()] {
+        sandbox.run(&format!("topic create t -b {brokers}")).assert_success();
+    }
+
+    with("dev", prod.address(), "topic delete t -y")
+        .assert_failure(2, &["KLOG_CLUSTER=dev conflicts with KLOG_BROKERS"]);
+    with("typo", "", "topic delete t -y").assert_failure(1, &["typo"]);
+    with("dev", dev, "topic describe t").assert_success();
+    with("dev", "", "topic delete t -y").assert_success();
+    assert_eq!([topics(dev), topics(prod.address())], ["", "t\n"]);
+    with("dev", "", "topic delete t -y --profile prod").assert_success();
+    assert_eq!(topics(prod.address()), "");
+
+    // A current profile for the same cluster still supplies its properties.
+    sandbox.run(&format!("profile set prod -b {dev}")).assert_success();
+    let listed = with("dev", "", "topic list").assert_success();
+    assert!(listed.stderr.contains("current profile 'prod'"), "{listed:?}");
 }
 
 #[test]

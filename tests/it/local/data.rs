@@ -268,10 +268,7 @@ fn environment_variables_do_not_select_the_wrong_cluster() {
         CommandOutput::from_output(&sandbox.command(words).output().unwrap()).assert_success();
     }
     let message = with("KLOG_CLUSTER", "dev", "topic list").assert_success().stderr;
-    assert!(
-        message.contains("the brokers of the current profile 'other'; ignoring KLOG_CLUSTER=dev"),
-        "{message}"
-    );
+    assert!(message.contains("local cluster 'dev'"), "{message}");
     CommandOutput::from_output(
         &sandbox.command(&["profile", "delete", "other", "-y"]).output().unwrap(),
     )
@@ -285,27 +282,46 @@ fn environment_variables_do_not_select_the_wrong_cluster() {
 }
 
 #[test]
-fn up_warns_about_configs_that_shorten_retention() {
+fn up_asks_before_it_shortens_the_retention_of_existing_records() {
     let sandbox = Sandbox::new();
     let file = sandbox.path("a.yaml");
     fs::write(&file, "nodes: [{id: 1, settings: {log.retention.bytes: 1000000}}]\n").unwrap();
-    for (words, output) in [
-        ("-n 1 --port auto --set log.retention.hours=1", None),
+    sandbox.cluster("up -d -n 1 --port auto --set log.retention.hours=2").assert_success();
+    sandbox.run("topic create t").assert_success();
+    sandbox.cluster("up -d --set log.retention.hours=1").assert_success();
+    sandbox.produce("t", "kept");
+    for (words, lowered) in [
         ("--set log.retention.ms=-1", None),
         ("--set log.retention.minutes=1", None),
         ("--unset log.retention.ms", Some("retention.ms=60000 (was -1)")),
         (&format!("-f {}", file.display()), Some("retention.bytes=1000000 (was -1)")),
         ("--set log.cleanup.policy=compact", Some("cleanup.policy=compact (was delete)")),
     ] {
-        let message = sandbox.cluster(&format!("up -d {words}")).assert_success().stderr;
-        assert_eq!(
-            message
-                .lines()
-                .find_map(|line| Some(line.split_once("that they previously retained: ")?.1)),
-            output,
-            "{words}: {message}"
-        );
+        let Some(lowered) = lowered else {
+            sandbox.cluster(&format!("up -d {words}")).assert_success();
+            continue;
+        };
+        // The second attempt shows that the first saved nothing.
+        for _ in 0..2 {
+            sandbox.cluster(&format!("up -d {words}")).assert_failure(1, &[lowered, "-y"]);
+        }
+        sandbox.cluster(&format!("up -d {words} -y")).assert_success();
     }
+}
+
+#[test]
+fn up_asks_before_it_replaces_lost_configs_with_the_defaults() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto --set log.retention.ms=-1").assert_success();
+    sandbox.produce("t", "kept");
+    for flags in ["--set log.retention.ms=-1", "-y"] {
+        sandbox.cluster("down").assert_success();
+        fs::remove_file(sandbox.clusters().join("dev/cluster.json")).unwrap();
+        sandbox.cluster("up -d --port auto").assert_failure(1, &["lost its state file", "--set"]);
+        assert!(sandbox.nodes().is_empty());
+        sandbox.cluster(&format!("up -d --port auto {flags}")).assert_success();
+    }
+    assert_eq!(sandbox.run("consume t -e").assert_success().stdout, "kept\n");
 }
 
 /// `klog topic apply` reports removed configs in the same way.

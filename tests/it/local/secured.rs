@@ -114,20 +114,42 @@ fn users_and_acls_apply_to_passwords_and_tokens() {
     }
     sandbox.run("topic list -X sasl.password=wrong").assert_failure(1, &["invalid credentials"]);
     sandbox.cluster("down").assert_success();
-    assert!(
-        up_from(&sandbox, "")
-            .assert_success()
-            .stderr
-            .contains("'user create alice' is no longer in the file")
-    );
-    assert!(
-        !sandbox
-            .run("topic list -X sasl.username=alice -X sasl.password=007")
-            .assert_success()
-            .stdout
-            .contains("other"),
-        "ACLs still apply"
-    );
+    up_from(&sandbox, "users: [{name: alice, password: 007}]").assert_success();
+    let as_alice = "topic list --no-headers -X sasl.username=alice -X sasl.password=007";
+    assert_eq!(sandbox.run(as_alice).assert_success().stdout, "", "the authorizer stays enabled");
+}
+
+#[test]
+fn users_and_acls_that_leave_the_file_are_removed() {
+    let sandbox = Sandbox::new();
+    let yaml = "sasl: PLAIN\nusers: [{name: alice, password: pw}, {name: bob, password: pw}]\n\
+         acls:\n- {user: alice, allow: [read, write], topic: 'shop-*', group: 'a b'}\n\
+         - {user: bob, deny: all, topic: t, from: 10.0.0.1}\n\
+         - {user: bob, allow: [alter, write], cluster: true, topic: t}";
+    up_from(&sandbox, yaml).assert_success();
+    for words in [
+        "acl add write --deny --user alice --topic shop-*",
+        "acl add write --from 10.0.0.2 --user alice --topic shop-*",
+        "acl remove --user bob --deny -y",
+    ] {
+        sandbox.run(words).assert_success();
+    }
+
+    let yaml = "users: [{name: alice, password: pw}]\n\
+         acls: [{user: alice, allow: read, topic: 'shop-*'}]";
+    up_from(&sandbox, yaml).assert_success();
+    let listed = sandbox.run("acl list --json").assert_success().json();
+    let describe = |acl: &serde_json::Value| {
+        ["permission", "operation", "host"].map(|key| acl[key].as_str().unwrap()).join(" ")
+    };
+    let mut acls = Vec::from_iter(listed["acls"].as_array().unwrap().iter().map(describe));
+    acls.sort();
+    assert_eq!(acls, ["allow read *", "allow write 10.0.0.2", "deny write *"]);
+    let list = |user: &str| {
+        sandbox.run(&format!("topic list -X sasl.username={user} -X sasl.password=pw"))
+    };
+    list("alice").assert_success();
+    list("bob").assert_failure(1, &["invalid credentials"]);
 }
 
 #[test]
@@ -200,33 +222,27 @@ fn invalid_definitions_start_nothing() {
     }
 }
 
-/// Runs in a private network, which a veth pair connects to a second namespace, as a container
-/// engine's bridge would.
-const CONTAINER: &str = r#"
+/// Connects a private network to the namespace `app` as a container engine would, and to the
+/// namespace `lan` as a network card would.
+const NETWORK: &str = r#"
 mount -t tmpfs none /run
 ip link set lo up
-ip netns add app
-ip link add outer type veth peer name inner netns app
-ip address add 192.0.2.1/24 dev outer
-ip link set outer up
-ip -n app address add 192.0.2.2/24 dev inner
-ip -n app link set inner up
+connect() {
+    ip netns add $1
+    ip link add $2 type veth peer name inner netns $1
+    ip address add $3.1/24 dev $2
+    ip link set $2 up
+    ip -n $1 address add $3.2/24 dev inner
+    ip -n $1 link set inner up
+}
+connect app docker0 192.0.2
+connect lan eth0 198.51.100
 echo '192.0.2.1 host.test' > /run/hosts
 mount --bind /run/hosts /etc/hosts
-for host in 192.0.2.1 host.test; do
-    "$0" cluster run -n 2 --tls --sasl OAUTHBEARER --expose $host --with registry --set num.partitions=2 -- sh -ec '
-        app="ip netns exec app env -u KLOG_CLUSTER -u KLOG_BROKERS klog -F $KLOG_CLUSTER/java-exposed.properties"
-        for partition in 0 1; do echo record | $app produce t -p $partition; done
-        $app schema list --no-headers
-        $app consume t -g g -e'
-done
-"$0" cluster run -n 1 -- sh -c 'ip netns exec app klog topic list -b 192.0.2.1:${KLOG_BROKERS#*:} || echo unreachable by default'
-for host in 192.0.2.9 0.0.0.0 192.0.2 yes; do "$0" cluster run -n 1 --expose $host -- true || echo $?; done
 "#;
 
-#[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
-fn a_container_reaches_only_an_exposed_cluster() {
+/// Runs a script in [`NETWORK`], with the binary as `$0`. Returns `None` if that is not possible.
+fn run_in_network(script: &str) -> Option<CommandOutput> {
     let sandbox = Sandbox::new();
     let run = |script: &str| {
         let mut command = crate::support::system::unshare(&["--mount", "--net"]);
@@ -236,14 +252,60 @@ fn a_container_reaches_only_an_exposed_cluster() {
                 ["XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"]
                     .map(|name| (name, sandbox.dir.path())),
             )
+            .envs([("no_proxy", "*"), ("NO_PROXY", "*")])
             .output()
     };
     if !run("ip link add outer type veth peer name inner")
         .is_ok_and(|output| output.status.success())
     {
-        return skip("network namespaces and ip");
+        skip("network namespaces and ip");
+        return None;
     }
-    let output = CommandOutput::from_output(&run(CONTAINER).unwrap()).assert_success();
-    assert!(output.stderr.contains("registry is exposed over plain HTTP"), "{output:?}");
-    assert_eq!(output.stdout, "record\n".repeat(4) + "unreachable by default\n2\n2\n2\n2\n");
+    Some(CommandOutput::from_output(&run(&format!("{NETWORK}{script}")).unwrap()).assert_success())
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn a_container_reaches_only_an_exposed_cluster() {
+    let script = r#"
+for flags in '192.0.2.1 --tls --sasl OAUTHBEARER' 'host.test --tls --sasl OAUTHBEARER' host.test; do
+    "$0" cluster run -n 2 --expose $flags --with registry --set num.partitions=2 -- sh -ec '
+        app="ip netns exec app env -u KLOG_CLUSTER -u KLOG_BROKERS klog -F $KLOG_CLUSTER/java-exposed.properties"
+        for partition in 0 1; do echo record | $app produce t -p $partition; done
+        $app schema list --no-headers
+        no_proxy= NO_PROXY= https_proxy=127.0.0.1:1 klog schema list --no-headers
+        $app consume t -g g -e
+        echo ${SCHEMA_REGISTRY_URL%%:*} ${KLOG_TOKEN_URL%%:*}'
+done
+"$0" cluster run -n 1 -- sh -c 'ip netns exec app klog topic list -b 192.0.2.1:${KLOG_BROKERS#*:} || echo unreachable by default'
+for host in 192.0.2.9 192.0.2 yes host.test@eth0; do "$0" cluster run -n 1 --expose $host -- true || echo $?; done
+"#;
+    let Some(output) = run_in_network(script) else { return };
+    let served = |schemes: &str| format!("record\nrecord\n{schemes}\n");
+    assert_eq!(
+        output.stdout,
+        served("https https").repeat(2) + &served("http") + "unreachable by default\n2\n2\n2\n2\n"
+    );
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn other_machines_reach_an_exposed_cluster_only_with_sasl_or_a_chosen_address() {
+    let script = r#"
+for flags in host.test 192.0.2.1 198.51.100.1 'host.test --sasl PLAIN' host.test@0.0.0.0 0.0.0.0 198.51.100.1@198.51.100.1; do
+    "$0" cluster run -n 1 --expose $flags --with registry -- bash -c '
+        for port in ${KLOG_EXPOSED_BROKERS##*:} ${SCHEMA_REGISTRY_URL##*:}; do
+            ip netns exec lan bash -c ": </dev/tcp/198.51.100.1/$port" && printf open, || printf closed,
+        done' || printf $?
+    echo " $flags"
+done
+"#;
+    let Some(output) = run_in_network(script) else { return };
+    assert_eq!(
+        output.stdout,
+        "closed,closed, host.test\nclosed,closed, 192.0.2.1\n2 198.51.100.1\n\
+         open,open, host.test --sasl PLAIN\nopen,open, host.test@0.0.0.0\nopen,open, 0.0.0.0\n\
+         open,open, 198.51.100.1@198.51.100.1\n"
+    );
+    assert!(output.stderr.contains("--expose 198.51.100.1@198.51.100.1"), "{output:?}");
 }

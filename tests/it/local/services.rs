@@ -171,8 +171,7 @@ fn services_end_with_a_temporary_cluster() {
 }
 
 #[test]
-fn the_registry_applies_the_acls_only_with_its_option() {
-    const WARNING: &str = "the registry ignores the ACLs";
+fn the_registry_applies_the_acls_unless_its_option_is_off() {
     let sandbox = Sandbox::new();
     sandbox
         .cluster("up -d -n 1 --port auto --registry-authorize")
@@ -182,21 +181,10 @@ fn the_registry_applies_the_acls_only_with_its_option() {
          acls: [{user: guest, allow: read, topic: open}]\n\
          schemas: [{subject: hr-value, file: a.avsc}]\n";
     let as_guest = || sandbox.run("schema get hr-value -X sasl.username=guest -X sasl.password=pw");
-    assert!(up_from(&sandbox, yaml).assert_success().stderr.contains(WARNING));
-    as_guest().assert_success();
-    assert!(
-        !up_from(&sandbox, &format!("{yaml}registry-authorize: true"))
-            .assert_success()
-            .stderr
-            .contains(WARNING)
-    );
+    up_from(&sandbox, yaml).assert_success();
     as_guest().assert_failure(1, &["not authorized"]);
-    assert!(
-        sandbox
-            .cluster("up -d --without registry-authorize")
-            .assert_success()
-            .stderr
-            .contains(WARNING)
-    );
+    sandbox.cluster("up -d --without registry-authorize").assert_success();
     as_guest().assert_success();
+    up_from(&sandbox, &format!("{yaml}registry-authorize: true")).assert_success();
+    as_guest().assert_failure(1, &["not authorized"]);
 }

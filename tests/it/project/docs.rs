@@ -305,6 +305,11 @@ impl Block {
     }
 }
 
+/// Drops the `KLOG_CLUSTER` of [`Shell::command`] once a page has selected other brokers.
+const DESELECT_CLUSTER: &str = r#"
+if [ "$KLOG_CLUSTER" = dev ] && { [ -n "$KLOG_BROKERS" ] || grep -qs ^current: ~/klog/config.yaml; }
+then unset KLOG_CLUSTER; fi"#;
+
 /// Runs the commands of one page in a temporary directory. Dropping it stops everything that they
 /// started.
 struct Shell {
@@ -394,7 +399,7 @@ impl Shell {
             File::create(self.path(&format!("{}.{stream}", self.children.len() + 1))).unwrap()
         };
         let mut bash = self.command("bash");
-        bash.args(["-o", "pipefail", "-c", &format!(". ~/exports\n{script}")])
+        bash.args(["-o", "pipefail", "-c", &format!(". ~/exports\n{DESELECT_CLUSTER}\n{script}")])
             .stdout(file("stdout"))
             .stderr(file("stderr"));
         self.children.push(bash.process_group(0).spawn().unwrap());

@@ -1,4 +1,4 @@
-//! `--authorize`, `--read-only`, and HTTPS for the registry and the console. [`Registry::run`]
+//! ACLs, `--read-only`, and HTTPS for the registry and the console. [`Registry::run`]
 //! describes the request scripts.
 
 use std::fs;
@@ -16,10 +16,10 @@ use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, Stream
 use super::cli::{TLS, registry_url};
 use super::{ONE_COORDINATOR, Registry, broker, record_with};
 use crate::support::sandbox::{CommandOutput, Sandbox};
+use crate::support::system::output_within;
 use crate::support::{Node, TEST_TIMEOUT};
 
 const PASSWORD: &str = "secret";
-const WARNING: &str = "every user of the registry can change every subject";
 
 fn broker_with_acls(sandbox: &Sandbox, flags: &[&str]) -> Node {
     let acls = [
@@ -69,7 +69,7 @@ fn a_subject_follows_the_acls_of_its_topic() {
             admin(&format!("acl add {operations} --user {user} --topic pay"));
         }
     }
-    let registry = Registry::spawn_with(&mut as_admin(&sandbox, &node), &["--authorize"]);
+    let registry = Registry::spawn_with(&mut as_admin(&sandbox, &node), &[]);
     let run = |user: &str, script: &str| {
         registry.run_with(
             &[(
@@ -106,7 +106,8 @@ fn a_subject_follows_the_acls_of_its_topic() {
         r#"GET /subjects => ["pay-value","shared/money"]
         GET /schemas/ids/1?subject=pay-value => {"id":1}
         GET /schemas/ids/2?subject=pay-value => error 40301
-        GET /subjects/pay-key/versions/1 => error 40301
+        GET /subjects/pay-key/versions/1 => {"error_code":40301,"message":"not authorized: 'pay-key' is an alias of a subject whose topic you may not describe"}
+        GET /config/pay-key => {"error_code":40301,"message":"~'pay-key' is an alias of a subject whose"}
         POST /subjects/pay-value/versions {"schema":["int"]} => {"id":1}
         POST /subjects/pay-value/versions {"schema":["long"]} => {"error_code":40301,"message":"~'write' on topic 'pay'"}"#,
     );
@@ -124,10 +125,13 @@ fn a_subject_follows_the_acls_of_its_topic() {
         "owner",
         r#"PUT /config/pay-value {"compatibility":"NONE"} => {}
         PUT /mode/pay-value?force=true {"mode":"IMPORT"} => {"error_code":40301,"message":"~the cluster"}
-        DELETE /subjects/pay-key => error 40301
-        DELETE /config/pay-key => {"alias":"hr-value"}
+        DELETE /subjects/pay-key => {"error_code":40301,"message":"~'pay-key' is an alias of a subject whose"}
+        DELETE /config/pay-key => {"alias":null}
         DELETE /subjects/pay-value => [1,2]"#,
     );
+    // A change does not rely on a cached permission.
+    admin("acl remove delete --user owner -y");
+    run("owner", "DELETE /subjects/pay-value?permanent=true => error 40301");
     // A denial is not cached.
     admin("acl add describe --user nobody --topic hr");
     run("nobody", r#"GET /schemas/ids/2 => {"subject":"hr-value"}"#);
@@ -180,20 +184,87 @@ fn no_spelling_reference_or_message_reveals_a_hidden_subject() {
 }
 
 #[test]
-fn a_registry_that_ignores_acls_warns_at_startup() {
-    for (flags, warns) in [(&[][..], true), (&["--registry-authorize"][..], false)] {
+fn an_embedded_registry_follows_the_acls_unless_told_otherwise() {
+    for flags in [&[][..], &["--registry-authorize"], &["--registry-no-authorize"]] {
         let sandbox = Sandbox::new();
-        let mut node =
+        let node =
             broker_with_acls(&sandbox, &[&["--registry-listen", "127.0.0.1:0"], flags].concat());
-        sandbox
-            .run(&format!(
-                "schema list --registry {} -X basic.auth.user.info=admin:{PASSWORD}",
-                registry_url(&node)
-            ))
-            .assert_success();
-        node.stop();
-        assert_eq!(node.stderr().contains(WARNING), warns, "{flags:?}");
+        let created = as_admin(&sandbox, &node).args(["user", "create", "guest"]).output();
+        CommandOutput::from_output(&created.unwrap()).assert_success();
+        let changed = sandbox.run(&format!(
+            "schema compatibility t-value NONE --registry {} -X \
+             basic.auth.user.info=guest:{PASSWORD}",
+            registry_url(&node)
+        ));
+        if flags == ["--registry-no-authorize"] {
+            changed.assert_success();
+        } else {
+            changed.assert_failure(1, &["not authorized"]);
+        }
     }
+}
+
+#[test]
+fn users_that_acls_cannot_limit_need_a_flag() {
+    const USERS: (&str, &str) = ("KLOG_SCHEMA_REGISTRY_USERS", "own:pw");
+    let sandbox = Sandbox::new();
+    let node = broker_with_acls(&sandbox, &[]);
+    let mut alone = as_admin(&sandbox, &node);
+    alone.args(["schema", "serve", "--listen", "127.0.0.1:0"]);
+    let mut embedded = sandbox.command(&["serve", "--listen=127.0.0.1:0", "--data"]);
+    embedded
+        .arg(sandbox.path("other"))
+        .args(["--registry-listen=127.0.0.1:0", "--set=authorizer.class.name=StandardAuthorizer"]);
+    for (mut command, flag) in [(alone, "--no-authorize"), (embedded, "--registry-no-authorize")] {
+        CommandOutput::from_output(&output_within(command.envs([USERS]), TEST_TIMEOUT))
+            .assert_failure(2, &["the brokers enforce ACLs", flag]);
+    }
+
+    let registry =
+        Registry::spawn_with(as_admin(&sandbox, &node).envs([USERS]), &["--no-authorize"]);
+    registry.run_with(
+        &[("authorization", &format!("Basic {}", STANDARD.encode(USERS.1)))],
+        r#"POST /subjects/t-value/versions {"schema":["int"]} => {"id":1}"#,
+    );
+}
+
+#[test]
+fn a_running_registry_notices_a_new_authorizer() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto").assert_success();
+    let registry = Registry::start(&sandbox.brokers());
+    registry.run(r#"POST /subjects/hr-value/versions {"schema":["int"]} => {"id":1}"#);
+    sandbox
+        .cluster(
+            "up -d --set authorizer.class.name=StandardAuthorizer --set \
+             allow.everyone.if.no.acl.found=true",
+        )
+        .assert_success();
+    sandbox.cluster("restart 1").assert_success();
+    sandbox.run("acl add read --user ANONYMOUS --topic hr").assert_success();
+
+    // The first change finds the authorizer, and its client must try again.
+    let delete = || sandbox.run(&format!("schema delete hr-value -y --registry {}", registry.url));
+    delete().assert_failure(1, &[]);
+    delete().assert_failure(1, &["not authorized"]);
+    registry.run("GET /subjects/hr-value/versions => [1]");
+}
+
+#[test]
+fn a_deleted_user_changes_nothing_with_cached_credentials() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto --sasl PLAIN --with registry").assert_success();
+    let mut create = sandbox.command(&["user", "create", "guest"]);
+    CommandOutput::from_output(&create.env("KLOG_NEW_PASSWORD", "pw").output().unwrap())
+        .assert_success();
+    let set = |level: &str| {
+        sandbox.run(&format!(
+            "schema compatibility t-value {level} -X sasl.username=guest -X sasl.password=pw"
+        ))
+    };
+    set("FULL").assert_success();
+    sandbox.run("user delete guest -y").assert_success();
+    set("NONE").assert_failure(1, &["rejected the credentials"]);
 }
 
 #[test]

@@ -266,3 +266,26 @@ fn schemas_are_cached_by_id() {
     .unwrap();
     assert_eq!(client.schema_by_id(1).unwrap(), client.clone().schema_by_id(1).unwrap());
 }
+
+#[test]
+fn produce_refuses_a_schema_whose_rules_encrypt() {
+    let node = super::broker();
+    let registry = super::Registry::start(node.address());
+    registry.run(
+        r#"POST /subjects/t-value/versions {"schema":"\"int\"","ruleSet":{"domainRules":[{"name":"pii","type":"ENCRYPT"}]}} => {"id":1}
+        POST /subjects/off/versions {"schema":"\"int\"","ruleSet":{"domainRules":[{"name":"pii","type":"ENCRYPT","disabled":true}]}} => {"id":2}"#,
+    );
+    let sandbox = Sandbox::new();
+    fs::write(sandbox.path("a.avsc"), "\"int\"").unwrap();
+    fs::write(sandbox.path("input"), "7\n").unwrap();
+    let flags = format!("-b {} --registry {}", node.address(), registry.url);
+    let produce = |schema: &str| {
+        klog(&sandbox, &format!("produce t --lines input --value-schema {schema} {flags}"), &[])
+    };
+    for schema in ["t-value", "id:1", "a.avsc"] {
+        produce(schema).assert_failure(1, &["schema 1 has a rule that encrypts"]);
+    }
+    produce("off").assert_success();
+    let consumed = klog(&sandbox, &format!("consume t -e -s avro {flags}"), &[]);
+    assert_eq!(consumed.assert_success().stdout, "7\n");
+}

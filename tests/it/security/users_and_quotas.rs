@@ -30,6 +30,7 @@ use crate::support::cli::{check, klog, ok};
 use crate::support::in_process::InProcessCluster;
 use crate::support::produce::Produce;
 use crate::support::raw::RawConnection;
+use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 #[track_caller]
@@ -558,7 +559,7 @@ fn authenticate(raw: &mut RawConnection, user: &str) -> (ErrorCode, i64) {
 }
 
 #[test]
-fn reauthentication_requires_the_same_existing_user() {
+fn reauthentication_requires_the_same_user_and_does_not_outlast_it() {
     let dir = tempfile::tempdir().unwrap();
     let node = start_with_session_lifetime(600_000, &dir.path().join("data"));
     let [mut admin, mut alice, mut other] =
@@ -579,8 +580,78 @@ fn reauthentication_requires_the_same_existing_user() {
             ..AlterUserScramCredentialsRequest::default()
         },
     );
-    assert_eq!(authenticate(&mut alice, "alice").0, ErrorCode::SaslAuthenticationFailed);
     assert!(alice.read_frame().unwrap().is_none() && other.read_frame().unwrap().is_none());
+}
+
+#[test]
+fn a_deleted_user_or_a_new_password_closes_connections_on_every_node() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 2 --port auto --sasl PLAIN").assert_success();
+    let with_password = |password: &str, words: &str| {
+        let mut command = sandbox.command(&Vec::from_iter(words.split(' ')));
+        CommandOutput::from_output(&command.env("KLOG_NEW_PASSWORD", password).output().unwrap())
+            .assert_success()
+    };
+    let brokers = sandbox.brokers();
+    let connect = |user: &str| -> Vec<RawConnection> {
+        with_password("s3cret", &format!("user create {user}"));
+        let to = |address: &str| {
+            until("the node knows the user", TEST_TIMEOUT, || {
+                let mut raw = RawConnection::connect(address).unwrap();
+                (authenticate(&mut raw, user).0 == ErrorCode::None).then_some(raw)
+            })
+        };
+        brokers.split(',').map(to).collect()
+    };
+    let [alice, bob, carol, dave, erin] = ["alice", "bob", "carol", "dave", "erin"].map(connect);
+
+    sandbox.run("user delete alice -y").assert_success();
+    with_password("other", "user password bob");
+    // Users get the responses to their own changes.
+    with_password("other", "user password carol -X sasl.username=carol -X sasl.password=s3cret");
+    sandbox
+        .run("user delete dave -y -X sasl.username=dave -X sasl.password=s3cret")
+        .assert_success();
+    for mut raw in [alice, bob, carol, dave].into_iter().flatten() {
+        assert!(raw.read_frame().unwrap().is_none());
+    }
+    for mut raw in erin {
+        assert_eq!(raw.call(4, &k03::MetadataRequest::default()).brokers.len(), 2);
+    }
+}
+
+#[test]
+fn a_deleted_user_gets_no_records_and_its_queued_requests_do_not_run() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start_with_session_lifetime(0, &dir.path().join("data"));
+    let [mut admin, mut alice] = [(); 2].map(|()| RawConnection::connect(node.address()).unwrap());
+    authenticate(&mut admin, "admin");
+    authenticate(&mut alice, "alice");
+    let topics = vec![FetchedTopic {
+        topic: "quiet".into(),
+        partitions: vec![RequestPartition::default()],
+        ..FetchedTopic::default()
+    }];
+    let fetch =
+        FetchRequest { topics, min_bytes: 1, max_wait_ms: i32::MAX, ..FetchRequest::default() };
+    let topic = RequestTopic {
+        name: "late".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..RequestTopic::default()
+    };
+    let late = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
+    let frames = [alice.frames(12, &[fetch]).0, alice.frames(7, &[late]).0].concat();
+    alice.send_bytes(&frames).unwrap();
+
+    let deletions =
+        [1, 2].map(|mechanism| RequestDeletion { name: "alice".into(), mechanism }).to_vec();
+    admin.call(0, &AlterUserScramCredentialsRequest { deletions, upsertions: Vec::new() });
+    assert!(alice.read_frame().unwrap().is_none());
+    let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X \
+         sasl.username=admin -X sasl.password=s3cret";
+    ok(&node, &Vec::from_iter(format!("produce quiet -p 0 {login}").split(' ')), b"secret\n");
+    assert_eq!(create(&mut admin, "late", 1).0, ErrorCode::None);
 }
 
 #[test]

@@ -64,6 +64,9 @@ struct RemoveArgs {
     /// Client IP address [default: any]
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
+    /// Remove only allow ACLs
+    #[arg(long, conflicts_with = "deny")]
+    allow: bool,
     /// Remove only deny ACLs
     #[arg(long)]
     deny: bool,
@@ -290,6 +293,7 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
                 || resources.iter().any(|resource| has_resource(acl, resource)))
             && (operations.is_empty() || operations.contains(&acl.rule.operation))
             && host.is_none_or(|host| host == acl.rule.host)
+            && (!args.allow || acl.rule.permission == Permission::Allow)
             && (!only_deny || acl.rule.permission == Permission::Deny)
     };
 

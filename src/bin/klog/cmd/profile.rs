@@ -112,8 +112,8 @@ pub fn command() -> Subcommand {
         .details(
             "Profiles are stored in $XDG_CONFIG_HOME/klog/config.yaml (by default under \
              ~/.config). Commands use the profile given by --profile, or else the current \
-             profile. -b overrides the brokers of either, and KLOG_BROKERS overrides the current \
-             profile.\n\nA profile's properties, including its password, are used only with its \
+             profile. -b overrides the brokers of either. KLOG_BROKERS and KLOG_CLUSTER override \
+             the current profile.\n\nA profile's properties, including its password, are used only with its \
              own brokers. To use them with other brokers, pass both -b and --profile.",
         )
         .examples(&[
@@ -282,22 +282,23 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
             insert_property(&mut profile.properties, key, value);
         }
 
+        if ctx.connection.property(URL_PROPERTY).is_none() {
+            check_inherited_secret(&before, &profile.properties, &supplied)?;
+        }
         let new_registry = client_file
             .property(URL_PROPERTY)
             .filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
+        let has_lost_credential = before.keys().any(|key| {
+            session::registry_keys::is_credential(key) && !profile.properties.contains_key(key)
+        });
         if ctx.connection.property(URL_PROPERTY).is_none()
-            && let Some(url) = new_registry
+            && new_registry.is_some()
+            && has_lost_credential
         {
-            check_inherited_secret(profile, &supplied, &client_file.path, url)?;
-            if before.keys().any(|key| {
-                session::registry_keys::is_credential(key) && !profile.properties.contains_key(key)
-            }) {
-                out.info(format!(
-                    "{} specifies another schema registry; removing the previous credentials for \
-                     it",
-                    client_file.path
-                ));
-            }
+            out.info(format!(
+                "{} specifies another schema registry; removing the previous credentials for it",
+                client_file.path
+            ));
         }
         report_local_reads(&client_file, profile, out);
 
@@ -369,28 +370,44 @@ fn new_properties(
     Ok(properties)
 }
 
-/// Fails if the registry at `url`, which the file at `path` adds to the profile, would get a SASL
-/// secret that was saved earlier. `supplied` has the keys that this invocation sets.
+/// Fails if a change makes the profile's registry inherit a SASL secret, unless the change brings
+/// both the registry and the secret. The profile does not record whether its registry came from a
+/// file. `supplied` has the keys that this invocation sets.
 fn check_inherited_secret(
-    profile: &Profile,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
     supplied: &[String],
-    path: &str,
-    url: &str,
 ) -> Result<(), Failure> {
-    let inherits = profile.properties.iter().any(|(key, value)| {
-        key.ends_with(".credentials.source") && value.trim().ends_with("_INHERIT")
-    });
-    let is_saved_secret = |(key, value): (&String, &String)| {
-        let is_token_file = key == TOKEN_ENDPOINT && value.starts_with("file:");
-        key.starts_with("sasl.")
-            && !value.is_empty()
-            && !supplied.contains(key)
-            && (is_token_file || is_secret(key, value))
-    };
-    if inherits && profile.properties.iter().any(is_saved_secret) {
-        return Err(Failure::usage(client_file::withheld("the profile", path, URL_PROPERTY, url)));
+    let Some(url) = inheriting_registry(after) else { return Ok(()) };
+    let brings_both =
+        sasl_secrets(after).chain([URL_PROPERTY]).all(|key| supplied.iter().any(|own| own == key));
+    if brings_both || inheriting_registry(before) == Some(url) {
+        return Ok(());
     }
-    Ok(())
+    Err(Failure::usage(format!(
+        "the credentials of the profile are not sent to {} unless you confirm that registry; add \
+         -X {URL_PROPERTY}=URL to this command",
+        client_file::shown_servers(url)
+    )))
+}
+
+/// Returns the URL of the registry if these properties send it a SASL secret.
+fn inheriting_registry(properties: &BTreeMap<String, String>) -> Option<&str> {
+    let inherits =
+        properties.iter().any(|(key, value)| session::registry_keys::inherits(key, value));
+    if !inherits || sasl_secrets(properties).next().is_none() {
+        return None;
+    }
+    properties.get(URL_PROPERTY).map(String::as_str)
+}
+
+/// Returns the keys that hold a SASL secret, or lead to one.
+fn sasl_secrets(properties: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+    let secrets = properties.iter().filter(|(key, value)| {
+        let is_token_file = *key == TOKEN_ENDPOINT && value.starts_with("file:");
+        key.starts_with("sasl.") && !value.is_empty() && (is_token_file || is_secret(key, value))
+    });
+    secrets.map(|(key, _)| key.as_str())
 }
 
 /// Says where the profile will send the values that the file takes from this machine.

@@ -1,7 +1,7 @@
 //! Selects the brokers of a subcommand and builds the client config.
 //!
-//! The brokers come from the first of: `-b`, the `-F` file, `KLOG_BROKERS`, the profile, a running
-//! local cluster, `localhost:9092`.
+//! The brokers come from the first of: `-b`, the `-F` file, `--profile`, `KLOG_BROKERS`,
+//! `KLOG_CLUSTER`, the current profile, a running local cluster, `localhost:9092`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -128,25 +128,14 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
             .into());
     }
 
-    let environment = std::env::var("KLOG_BROKERS").ok();
-    let (chosen, profile) = match choose(given, environment.as_deref(), selected)? {
+    let (chosen, profile) = match choose_with_environment(given, selected)? {
         Some(chosen) => chosen,
         None => (local(ctx.out)?, None),
     };
-    match (&chosen.source, selected) {
-        (BrokerSource::Profile(name), Some(SelectedProfile { explicit: false, .. })) => {
-            announce_current_profile(name, &chosen.list, ctx.out)
-        }
-        (BrokerSource::Environment, _) => {
-            if let Some(local) = ignored_local_cluster(&chosen.list) {
-                ctx.out.warn_once(format!(
-                    "using KLOG_BROKERS={}; ignoring {}={local}",
-                    chosen.list,
-                    cluster::VARIABLE
-                ));
-            }
-        }
-        _ => (),
+    if let BrokerSource::Profile(name) = &chosen.source
+        && selected.is_some_and(|selected| !selected.explicit)
+    {
+        announce_current_profile(name, ctx.out);
     }
 
     ctx.repeat_broker_flags_in_hints();
@@ -159,14 +148,8 @@ pub(super) fn selected_local_cluster(ctx: &Context) -> Option<cluster::Home> {
     let profiles = Profiles::read().ok()?;
     let selected = profiles.select(ctx.connection.profile.as_deref()).ok()?;
     let file = ClientFile::read(&ctx.quiet()).ok()?;
-    let environment = std::env::var("KLOG_BROKERS").ok();
-    let brokers = match choose(
-        file.brokers_with_override(ctx.connection.explicit_brokers()),
-        environment.as_deref(),
-        selected,
-    )
-    .ok()?
-    {
+    let given = file.brokers_with_override(ctx.connection.explicit_brokers());
+    let brokers = match choose_with_environment(given, selected).ok()? {
         Some((chosen, _)) => chosen.list,
         None => cluster::running().ok()??.brokers,
     };
@@ -174,25 +157,19 @@ pub(super) fn selected_local_cluster(ctx: &Context) -> Option<cluster::Home> {
 }
 
 /// Names the profile that a subcommand uses without `--profile`.
-pub(super) fn announce_current_profile(name: &str, brokers: &str, out: Output) {
-    match ignored_local_cluster(brokers) {
-        Some(local) => out.warn_once(format!(
-            "using the brokers of the current profile '{name}'; ignoring {}={local}",
-            cluster::VARIABLE
-        )),
-        None => out.info_once(format!("current profile '{name}'")),
-    }
+pub(super) fn announce_current_profile(name: &str, out: Output) {
+    out.info_once(format!("current profile '{name}'"));
 }
 
 /// Returns the value of `KLOG_CLUSTER` if `brokers` are not those of the cluster that it names.
-fn ignored_local_cluster(brokers: &str) -> Option<String> {
+fn other_local_cluster(brokers: &str) -> Option<String> {
     let name = cluster::named_by_environment()?;
     let state = read_state(cluster::Home::pick(None).ok());
     if state.is_some_and(|state| lead_to(brokers, &state)) { None } else { Some(name) }
 }
 
 /// Reads the state file of a local cluster. An unreadable file counts as no cluster.
-fn read_state(home: Option<cluster::Home>) -> Option<cluster::ClusterState> {
+pub(super) fn read_state(home: Option<cluster::Home>) -> Option<cluster::ClusterState> {
     home?.read().ok()?
 }
 
@@ -220,9 +197,8 @@ fn lead_to(brokers: &str, state: &cluster::ClusterState) -> bool {
 pub fn warn_if_not_default(state: &cluster::ClusterState, out: Output) {
     let Ok(profiles) = Profiles::read() else { return };
     let Ok(selected) = profiles.select(None) else { return };
-    let environment = std::env::var("KLOG_BROKERS").ok();
     let name = &state.name;
-    match choose(None, environment.as_deref(), selected) {
+    match choose_with_environment(None, selected) {
         Ok(Some((Brokers { list, source, .. }, _))) if !lead_to(&list, state) => {
             let fix = if source == BrokerSource::Environment {
                 "unset KLOG_BROKERS"
@@ -549,12 +525,40 @@ pub fn parse_brokers(servers: &str, source: &str) -> Result<ClientConfig, Failur
     }
 }
 
+/// Like [`choose`], with this process's variables. `KLOG_CLUSTER` overrides a current profile that
+/// leads elsewhere, and conflicts with a `KLOG_BROKERS` that does.
+pub(super) fn choose_with_environment<'a>(
+    given: Option<(&str, &str)>,
+    selected: Option<SelectedProfile<'a>>,
+) -> Result<Option<Chosen<'a>>, Failure> {
+    let environment = std::env::var("KLOG_BROKERS").ok();
+    let Some((brokers, profile)) = choose(given, environment.as_deref(), selected)? else {
+        return Ok(None);
+    };
+    let is_by_flag = given.is_some() || selected.is_some_and(|selected| selected.explicit);
+    if is_by_flag {
+        return Ok(Some((brokers, profile)));
+    }
+    match other_local_cluster(&brokers.list) {
+        None => Ok(Some((brokers, profile))),
+        Some(name) if brokers.source == BrokerSource::Environment => {
+            let failure = Failure::usage(format!(
+                "{}={name} conflicts with KLOG_BROKERS, which sets different brokers: {}",
+                cluster::VARIABLE,
+                brokers.list
+            ));
+            Err(failure.hint("unset one of them, or choose the brokers with -b"))
+        }
+        Some(_) => Ok(None),
+    }
+}
+
 /// Selects the brokers, and the profile whose properties apply to them.
 ///
 /// A profile may hold a password, so its properties apply only to its own brokers, unless both `-b`
 /// and `--profile` are given. `--profile` without `-b` means the profile's brokers, so it conflicts
 /// with different brokers in the environment.
-pub(super) fn choose<'a>(
+fn choose<'a>(
     given: Option<(&str, &str)>,
     environment: Option<&str>,
     selected: Option<SelectedProfile<'a>>,
@@ -635,8 +639,7 @@ pub fn belong_to(brokers: &str, profile: &Profile) -> bool {
 /// default.
 pub fn default_brokers() -> Option<String> {
     let profiles = Profiles::read().ok()?;
-    let environment = std::env::var("KLOG_BROKERS").ok();
-    match choose(None, environment.as_deref(), profiles.select(None).ok()?).ok()? {
+    match choose_with_environment(None, profiles.select(None).ok()?).ok()? {
         Some((chosen, _)) => Some(chosen.list),
         None => Some(cluster::running().ok()??.brokers),
     }

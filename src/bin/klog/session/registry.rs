@@ -11,7 +11,7 @@ use klog::registry::{
 use super::client_file::{self, ClientFile};
 use super::config::{self, BrokerSource, SecretStore, SessionConfig, announce_current_profile};
 use super::profiles::Profiles;
-use super::registry_keys::{is_credential, is_named, is_oauth_client, is_property};
+use super::registry_keys::{inherits, is_credential, is_named, is_oauth_client, is_property};
 use crate::args::to_kafka_property;
 use crate::context::Context;
 use crate::error::Failure;
@@ -33,9 +33,9 @@ enum SourceKind {
     CommandLine,
     File,
     Environment,
-    /// `current` has the name and the brokers of a profile that `--profile` did not select.
+    /// `current` has the name of a profile that `--profile` did not select.
     Profile {
-        current: Option<(String, String)>,
+        current: Option<String>,
     },
 }
 
@@ -63,6 +63,10 @@ impl Source {
             .iter()
             .rfind(|(key, _)| is_named(key, ISSUER_PROPERTY))
             .map(|(_, url)| url.as_str())
+    }
+
+    fn inherits_sasl(&self) -> bool {
+        self.properties.iter().any(|(key, value)| inherits(key, value))
     }
 
     fn is_profile(&self) -> bool {
@@ -118,6 +122,9 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         matches!(source.kind, SourceKind::File | SourceKind::Environment)
     });
     let is_foreign = is_from_elsewhere && !is_local_registry(&quiet, &config);
+    if config.url().starts_with("https:") && is_local_registry(&quiet, &config) {
+        trust_local_cluster(&quiet, &mut config)?;
+    }
     let withheld = |owner: &str, config: &RegistryConfig| {
         client_file::withheld(owner, origin, URL_PROPERTY, config.url())
     };
@@ -126,6 +133,8 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
     let is_in_profile =
         applicable.iter().any(|source| source.is_profile() && source.url().is_some());
+    let only_file_inherits =
+        applicable.iter().all(|source| source.kind == SourceKind::File || !source.inherits_sasl());
     let with_issuer = applicable.iter().rev().find(|source| source.issuer().is_some()).copied();
     let issuer = with_issuer.and_then(Source::issuer);
     for source in applicable {
@@ -173,6 +182,21 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         if let Some(owner) = owner {
             return Err(Failure::usage(withheld(owner, &config)).into());
         }
+        // The profile's registry may itself have come from a file.
+        let is_unconfirmed = only_file_inherits
+            && with_url.is_some_and(|(_, source)| source.kind != SourceKind::CommandLine);
+        if secret_store == Some(SecretStore::Profile)
+            && is_unconfirmed
+            && !is_local_registry(&quiet, &config)
+        {
+            return Err(Failure::usage(format!(
+                "the credentials of the profile are not sent to {}, because only {} asks for \
+                 that; to allow it, pass -X {URL_PROPERTY}=URL",
+                client_file::shown_servers(config.url()),
+                file.path
+            ))
+            .into());
+        }
         config.inherit_sasl(client.security, options);
         file.report_local_reads(
             |key| key.starts_with("sasl."),
@@ -188,10 +212,8 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
             ctx.out,
         );
     }
-    if let Some((_, Source { kind: SourceKind::Profile { current: Some((name, brokers)) }, .. })) =
-        with_url
-    {
-        announce_current_profile(name, brokers, ctx.out);
+    if let Some((_, Source { kind: SourceKind::Profile { current: Some(name) }, .. })) = with_url {
+        announce_current_profile(name, ctx.out);
     }
     ctx.out.debug(format!("schema registry {} ({origin})", config.url()));
     Ok(Some(RegistryClient::new(config)?))
@@ -214,6 +236,16 @@ fn local_registry(quiet: &Context, out: Output) -> anyhow::Result<Option<Registr
         config.inherit_sasl(client.security, options);
     }
     Ok(Some(config))
+}
+
+/// Reaches the registry of the local cluster with that cluster's CA, and through no HTTPS proxy.
+fn trust_local_cluster(ctx: &Context, config: &mut RegistryConfig) -> anyhow::Result<()> {
+    let state = config::read_state(config::selected_local_cluster(ctx));
+    if let Some(ca) = state.and_then(|state| state.ca_file()) {
+        config.set("schema.registry.ssl.ca.location", &ca)?;
+    }
+    config.is_local = true;
+    Ok(())
 }
 
 /// Returns whether `config` names only the registry of the local cluster whose brokers are in use.
@@ -256,20 +288,12 @@ fn sources(
     ];
 
     let selected = profiles.select(ctx.connection.profile.as_deref())?;
-    let brokers = std::env::var("KLOG_BROKERS").ok();
     // Schema ids mean something else in another cluster, so a profile's registry is used only with
     // its brokers.
-    let chosen = config::choose(
-        file.brokers_with_override(ctx.connection.explicit_brokers()),
-        brokers.as_deref(),
-        selected,
-    )?;
+    let given = file.brokers_with_override(ctx.connection.explicit_brokers());
+    let chosen = config::choose_with_environment(given, selected)?;
     if let (Some(selected), Some((_, Some(profile)))) = (selected, chosen) {
-        let current = if selected.explicit {
-            None
-        } else {
-            Some((selected.name.to_owned(), profile.brokers.clone()))
-        };
+        let current = (!selected.explicit).then(|| selected.name.to_owned());
         let source = Source::new(
             SourceKind::Profile { current },
             format!("the profile '{}'", selected.name),

@@ -25,3 +25,8 @@ pub fn is_credential(key: &str) -> bool {
             .iter()
             .any(|name| is_named(key, name))
 }
+
+/// Whether this property makes the registry use the brokers' SASL credentials.
+pub fn inherits(key: &str, value: &str) -> bool {
+    key.ends_with(".credentials.source") && value.trim().to_ascii_uppercase().ends_with("_INHERIT")
+}

@@ -4,10 +4,10 @@ use crate::access::{DeclaredUsers, PLAIN_MODULE};
 use crate::config::{self, JAAS, Settings, items_of};
 use crate::types::CollectMap as _;
 
-use super::inter_broker::{LISTENER_KEYS, TlsMode};
+use super::inter_broker::{LISTENER_KEYS, PROTOCOL, TLS_MODE, TlsMode, is_plaintext_by_omission};
+use super::protocol_map::{PROTOCOL_MAP, protocol_of};
 use super::{Advertised, ServerConfig};
 
-const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 pub const MECHANISMS: &str = "sasl.enabled.mechanisms";
 /// The mechanism prefixes that [`JAAS`] may have. If a misspelled prefix were ignored, PLAIN would
 /// accept all of the cluster's users instead of the declared ones.
@@ -113,6 +113,12 @@ pub enum ListenerError {
         /// The valid listener names, separated by commas.
         names: String,
     },
+    /// Clients on the network must use TLS, and no config says whether the nodes must.
+    #[error(
+        "clients must use TLS, but the nodes would replicate their records in plaintext: set \
+         {PROTOCOL}=SSL, or allow plaintext between the nodes with {TLS_MODE}=disabled"
+    )]
+    PlaintextBetweenNodes,
 }
 
 impl ServerConfig {
@@ -151,6 +157,9 @@ impl ServerConfig {
             all.push((name, protocol));
         }
 
+        if is_plaintext_by_omission(self) {
+            return Err(ListenerError::PlaintextBetweenNodes);
+        }
         let mut inter_broker = Vec::new();
         if self.cluster.is_some() && TlsMode::of(&self.settings) != TlsMode::Disabled {
             let names: Vec<_> = inter_broker_listeners(&self.settings).map(str::to_owned).collect();
@@ -249,15 +258,6 @@ fn check_map(settings: &Settings) -> Result<(), ListenerError> {
 /// clients.
 pub fn is_controllers(settings: &Settings, name: &str) -> bool {
     items_of(settings, "controller.listener.names").any(|named| named.eq_ignore_ascii_case(name))
-}
-
-/// Returns a listener's security protocol as configured: its entry in
-/// `listener.security.protocol.map`, or else the name itself.
-pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
-    let mut pairs = items_of(settings, PROTOCOL_MAP).filter_map(|pair| pair.split_once(':'));
-    pairs
-        .find(|(named, _)| named.trim().eq_ignore_ascii_case(name))
-        .map_or(name, |(_, protocol)| protocol.trim())
 }
 
 /// Returns the name of an unnamed listener: the protocol that the TLS and SASL configs imply. If

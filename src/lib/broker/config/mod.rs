@@ -3,13 +3,14 @@
 mod client_security;
 pub mod inter_broker;
 pub mod listeners;
+pub mod protocol_map;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::access::Password;
 use crate::client::peer::Secret;
-use crate::config::{BrokerConfig, Settings, items_of};
+use crate::config::{BrokerConfig, Settings};
 use crate::os::memory_limit;
 use crate::types::BrokerId;
 
@@ -98,19 +99,6 @@ impl ServerConfig {
         if let Some(memory_bytes) = memory_limit() {
             BrokerConfig::fit_to_memory(&mut self.settings, memory_bytes);
         }
-    }
-
-    /// Returns the first of Kafka's configs that selects `SSL` or `SASL_SSL` between nodes.
-    /// `klog serve` then defaults `inter.broker.tls.mode` to `require`. An embedded server follows
-    /// only that key.
-    pub fn key_requesting_inter_broker_tls(&self) -> Option<&'static str> {
-        let has_tls = |name| {
-            listeners::protocol_of(&self.settings, name).to_ascii_uppercase().ends_with("SSL")
-        };
-        ["security.inter.broker.protocol"]
-            .into_iter()
-            .chain(inter_broker::LISTENER_KEYS)
-            .find(|key| items_of(&self.settings, key).any(has_tls))
     }
 
     /// Returns whether the configuration names other voters, from which this node could fetch the

@@ -14,6 +14,7 @@ use nix::errno::Errno;
 
 use tokio::sync::Notify;
 
+use super::revocation::ClientSession;
 use crate::broker::api::node::Node;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::state::listener::Listener;
@@ -43,7 +44,7 @@ pub struct Connections {
 #[derive(Default)]
 struct ConnectionTable {
     last_id: u64,
-    sockets: HashMap<u64, (IpAddr, Arc<TcpStream>)>,
+    sockets: HashMap<u64, (IpAddr, Arc<ClientSession>)>,
     by_address: HashMap<IpAddr, usize>,
 }
 
@@ -68,8 +69,31 @@ impl Connections {
     /// Shuts down the read side of every socket. Each connection responds to the requests that it
     /// has read, and then ends.
     pub fn stop_reading(&self) {
-        for (_, stream) in self.open().sockets.values() {
-            os::socket::shut_down_reading(stream);
+        for (_, session) in self.open().sockets.values() {
+            os::socket::shut_down_reading(&session.socket);
+        }
+    }
+
+    /// Closes the connections of users who are deleted or get a new password, until dropped.
+    pub async fn close_revoked(self: Arc<Self>, node: Arc<Node>) {
+        let mut snapshots = node.metadata.watch();
+        let mut checked = None;
+        loop {
+            let image = Arc::clone(&snapshots.borrow_and_update().image);
+            let access = image.access();
+            if !checked.as_ref().is_some_and(|checked| Arc::ptr_eq(checked, access)) {
+                let sessions: Vec<_> =
+                    self.open().sockets.values().map(|(_, session)| Arc::clone(session)).collect();
+                for session in sessions {
+                    session.check(&image);
+                }
+                checked = Some(Arc::clone(access));
+            }
+            drop(image);
+            let changed = snapshots.changed().await;
+            if changed.is_err() {
+                return;
+            }
         }
     }
 
@@ -77,7 +101,7 @@ impl Connections {
     /// `max.connections.per.ip`.
     fn register(
         self: &Arc<Self>,
-        stream: &Arc<TcpStream>,
+        session: &Arc<ClientSession>,
         from: IpAddr,
         config: &BrokerConfig,
     ) -> Option<Entry> {
@@ -90,7 +114,7 @@ impl Connections {
         open.by_address.insert(host, count + 1);
         open.last_id += 1;
         let id = open.last_id;
-        open.sockets.insert(id, (host, Arc::clone(stream)));
+        open.sockets.insert(id, (host, Arc::clone(session)));
         Some(Entry { id, connections: Arc::clone(self), _counted: os::DESCRIPTORS.hold() })
     }
 }
@@ -179,7 +203,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             } else if let Err(error) = os::socket::listen_again(&socket, address) {
                 tracing::warn!(
                     target: "klog::broker",
-                    "cannot listen on {address} again ({error}); the listener now serves only IPv4"
+                    "cannot listen on {address} again ({error}); the listener serves its other addresses"
                 );
                 continue;
             }
@@ -195,7 +219,7 @@ type Listeners = VecDeque<(TcpListener, SocketRole)>;
 /// What a socket serves.
 struct SocketRole {
     listener: Arc<Listener>,
-    /// Whether this is the listener's second socket, on `[::1]`.
+    /// Whether this is a further socket of the listener, on `[::1]` or a container bridge.
     is_optional: bool,
 }
 
@@ -270,8 +294,8 @@ fn start_connection(
     let _ = stream.set_nodelay(true);
     // Without keepalive, a client whose machine has vanished is detected only by the idle timeout.
     let _ = os::socket::set_keepalive(&stream, KEEPALIVE);
-    let stream = Arc::new(stream);
-    let Some(entry) = connections.register(&stream, peer.ip(), &node.settings()) else {
+    let session = Arc::new(ClientSession::new(Arc::new(stream)));
+    let Some(entry) = connections.register(&session, peer.ip(), &node.settings()) else {
         node.partitions.notices().log_closed(CloseReason::TooManyConnections);
         return;
     };
@@ -283,7 +307,7 @@ fn start_connection(
             tokio::time::sleep(throttle).await;
             return;
         }
-        super::connection::serve(serving, listener, stream, peer, local).await;
+        super::connection::serve(serving, listener, session, peer, local).await;
         drop(entry);
     });
 }

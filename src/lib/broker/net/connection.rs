@@ -29,6 +29,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_rustls::rustls::ServerConnection;
 
+use super::revocation::ClientSession;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::{WriteCoalescer, WriteFailed};
 use crate::broker::api::context::Context;
@@ -65,10 +66,11 @@ const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn serve(
     node: Arc<Node>,
     listener: Arc<Listener>,
-    stream: Arc<TcpStream>,
+    session: Arc<ClientSession>,
     peer: SocketAddr,
     local_addr: SocketAddr,
 ) {
+    let stream = Arc::clone(&session.socket);
     let settings = node.settings();
     let limits = Limits {
         frame_bytes_max: settings.socket_request_bytes_max,
@@ -94,12 +96,13 @@ pub async fn serve(
         }
     };
 
-    let mut session_expiry = None;
+    let mut sasl_session = None;
     if !cx.listener.sasl.is_empty() {
-        let Some(authenticated) = sasl::authenticate(cx, &mut transport).await else { return };
-        (cx, session_expiry) = authenticated;
+        let Ok(authenticated) = sasl::authenticate(&cx, &mut transport).await else { return };
+        cx.user = authenticated.user.as_str().into();
+        sasl_session = Some(SaslSession::begin(session, authenticated, &cx.node));
     }
-    run(cx, transport, ConnectionKind::Client, limits, session_expiry).await;
+    run(cx, transport, ConnectionKind::Client, limits, sasl_session).await;
 }
 
 /// Performs the TLS handshake with a client. Returns `None` if it fails or times out.
@@ -150,10 +153,10 @@ async fn run(
     transport: Transport,
     kind: ConnectionKind,
     limits: Limits,
-    session_expiry: Option<Instant>,
+    sasl_session: Option<SaslSession>,
 ) {
     let mut connection = Connection {
-        session_expiry,
+        sasl_session,
         inbox: Inbox::new(
             matches!(kind, ConnectionKind::Client).then_some(&cx.node.request_memory),
         ),
@@ -207,9 +210,7 @@ struct Connection {
     cx: Arc<Context>,
     transport: Transport,
     kind: ConnectionKind,
-    /// When the SASL session expires. The client must re-authenticate before its next request after
-    /// that.
-    session_expiry: Option<Instant>,
+    sasl_session: Option<SaslSession>,
     inbox: Inbox,
     /// Whether the rest of the current frame needs a reservation.
     needs_memory: bool,
@@ -225,6 +226,25 @@ struct Connection {
     last_active: Instant,
     frame_bytes_max: usize,
     idle_timer: IdleTimer,
+}
+
+/// The latest SASL authentication of a client.
+struct SaslSession {
+    client: Arc<ClientSession>,
+    /// The client must re-authenticate before its next request after this time.
+    expiry: Option<Instant>,
+}
+
+impl SaslSession {
+    fn begin(
+        client: Arc<ClientSession>,
+        authenticated: sasl::Authenticated,
+        node: &Node,
+    ) -> SaslSession {
+        client.set_credentials(authenticated.credentials);
+        client.check(&node.image());
+        SaslSession { client, expiry: authenticated.expiry }
+    }
 }
 
 /// A response in the pending queue.
@@ -273,6 +293,8 @@ impl From<ClientGone> for Disconnect {
 const PRODUCE: [u8; 2] = [0, 0];
 /// The first bytes of a SaslHandshake request.
 const SASL_HANDSHAKE: [u8; 2] = [0, 17];
+/// The first bytes of an AlterUserScramCredentials request.
+const ALTER_CREDENTIALS: [u8; 2] = [0, 51];
 
 /// Polls a future once, and returns its output if it is ready.
 async fn poll_once<T>(mut work: impl Future<Output = T> + Unpin) -> Option<T> {
@@ -474,12 +496,16 @@ impl Connection {
 
     /// Handles one request. If the request has to wait, earlier responses are sent first.
     async fn handle_request(&mut self, frame: Bytes, now: Instant) -> Result<(), Disconnect> {
-        if self
-            .session_expiry
-            .is_some_and(|ends| frame.starts_with(&SASL_HANDSHAKE) || Instant::now() >= ends)
-        {
-            // Boxed because it is rare, and would otherwise enlarge the future of every connection.
-            return Box::pin(self.reauthenticate(frame)).await;
+        if let Some(SaslSession { client, expiry }) = &self.sasl_session {
+            // Both cases are boxed because they are rare, and would otherwise enlarge the future of
+            // every connection.
+            if !client.admits(frame.starts_with(&ALTER_CREDENTIALS)) {
+                return Box::pin(self.close_revoked()).await;
+            }
+            if expiry.is_some_and(|end| frame.starts_with(&SASL_HANDSHAKE) || Instant::now() >= end)
+            {
+                return Box::pin(self.reauthenticate(frame)).await;
+            }
         }
 
         let is_produce = frame.starts_with(&PRODUCE);
@@ -538,10 +564,19 @@ impl Connection {
             return Err(close_connection(&self.cx, CloseReason::SessionExpired).into());
         }
         self.flush().await?;
-        self.session_expiry =
+        let authenticated =
             sasl::reauthenticate(&self.cx, &mut self.transport, &mut self.inbox.bytes, frame)
                 .await?;
+        if let Some(SaslSession { client, .. }) = self.sasl_session.take() {
+            self.sasl_session = Some(SaslSession::begin(client, authenticated, &self.cx.node));
+        }
         Ok(())
+    }
+
+    /// Writes the appends that were admitted earlier, and ends the connection.
+    async fn close_revoked(&mut self) -> Result<(), Disconnect> {
+        self.flush_before_wait().await?;
+        Err(Disconnect::Rejected)
     }
 
     /// Handles one request while earlier responses are still pending.

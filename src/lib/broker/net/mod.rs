@@ -6,3 +6,4 @@ pub mod http;
 pub mod internal;
 
 mod pending;
+mod revocation;

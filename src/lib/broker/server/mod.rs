@@ -183,6 +183,10 @@ impl Server {
 
         server.spawn_drivers();
         server.spawn(
+            "the revocation of sessions",
+            server.connections.clone().close_revoked(node.clone()).boxed(),
+        );
+        server.spawn(
             "the client listener",
             accept(clients, node.clone(), server.connections.clone()).boxed(),
         );

@@ -189,7 +189,8 @@ impl Binder {
         if let Some(socket) = &ipv6_loopback {
             tune(socket).map_err(listen_error)?;
         }
-        Acceptor::new(socket, ipv6_loopback).map_err(listen_error)
+        let acceptor = Acceptor::new(socket, ipv6_loopback).map_err(listen_error)?;
+        acceptor.with_requested_bridges().map_err(listen_error)
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::broker::config::inter_broker::{TLS_MODE, TlsMode};
 use crate::broker::config::{ServerConfig, address_text};
 use crate::broker::error::{KAFKAS_LOG, MetadataError};
 use crate::broker::runtime::lock::poisoned;
@@ -358,6 +359,9 @@ fn fixed_settings(config: &ServerConfig) -> Settings {
         let voters: Vec<String> =
             cluster.voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
         set("controller.quorum.voters", voters.join(","));
+        if TlsMode::of(&config.settings) == TlsMode::Require {
+            set(TLS_MODE, "require".to_owned());
+        }
     }
 
     let advertised = listeners

@@ -233,6 +233,7 @@ impl KeySource {
                 let endpoint = HttpEndpoint {
                     url: url.to_owned(),
                     headers: vec![("accept", Password::new("application/json"))],
+                    is_local: false,
                 };
                 let http = HttpClient::new(
                     vec![endpoint],

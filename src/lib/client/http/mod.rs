@@ -60,6 +60,8 @@ pub struct HttpPolicy {
 pub struct HttpEndpoint {
     pub url: String,
     pub headers: Vec<(&'static str, Password)>,
+    /// Whether the server runs on this machine, so that the proxy variables do not apply.
+    pub is_local: bool,
 }
 
 /// The arguments of [`HttpClient::send_request`].
@@ -231,7 +233,11 @@ impl Server {
                 Ok((Agent::with_parts(config.build(), socks.clone(), socks), None))
             }
             (None, Some(tls)) => {
-                let choice = proxy::choose(&endpoint.url, &|name| std::env::var(name).ok());
+                let choice = if endpoint.is_local {
+                    Ok(None)
+                } else {
+                    proxy::choose(&endpoint.url, &|name| std::env::var(name).ok())
+                };
                 choice.map(|choice| {
                     let proxy = choice.as_ref().map(|choice| choice.proxy.clone());
                     let config = config.proxy(proxy).build();

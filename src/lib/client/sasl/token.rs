@@ -134,7 +134,7 @@ fn request_token(
     ];
 
     let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
-    let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers }];
+    let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers, is_local: false }];
     let http =
         match HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref()) {
             Ok(http) => http,

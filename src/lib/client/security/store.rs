@@ -130,6 +130,19 @@ impl TrustStore {
 }
 
 impl KeyStore {
+    /// Reads the keystore of a server that asks for no client certificates.
+    pub(crate) fn acceptor(&self) -> io::Result<tokio_rustls::TlsAcceptor> {
+        use tokio_rustls::rustls::{ServerConfig, sign::SingleCertAndKey};
+
+        let key = self.read()?.ok_or_else(|| io::Error::other("no certificate is configured"))?;
+        let config = ServerConfig::builder_with_provider(super::trust::provider())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_no_client_auth()
+            .with_cert_resolver(std::sync::Arc::new(SingleCertAndKey::from(key)));
+        Ok(std::sync::Arc::new(config).into())
+    }
+
     /// Returns `None` if no keystore is configured. An error names the file that cannot be used.
     pub(crate) fn read(&self) -> io::Result<Option<CertifiedKey>> {
         let Some(source) = &self.source else { return Ok(None) };

@@ -14,6 +14,7 @@ use crate::cluster::system::spawn;
 use crate::cluster::{
     ClusterError, ClusterState, ComposeProject, NodeState, PublishedListener, Service,
 };
+use crate::os::sys;
 use crate::types::CollectMap as _;
 
 pub(in crate::cluster) const MECHANISMS: &str = "sasl.enabled.mechanisms";
@@ -31,11 +32,15 @@ pub struct Options {
     pub sasl: Option<String>,
     /// The advertised host of a second listener, for clients outside the loopback network.
     pub expose: Option<String>,
+    /// The address that the exposed listeners bind, if the user chose it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expose_on: Option<Ipv4Addr>,
     /// The services to run, each with its port if one was requested.
     pub services: BTreeMap<Service, Option<u16>>,
-    /// Whether the schema registry applies the brokers' ACLs to its clients.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub registry_authorizes: bool,
+    /// Whether the schema registry applies the brokers' ACLs to its clients. By default, it does
+    /// if they have an authorizer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registry_authorizes: Option<bool>,
     /// The Compose project that defines the cluster.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -52,6 +57,8 @@ pub enum OptionChange {
     Sasl(Option<LoginMechanism>),
     /// Sets the exposed host, or removes the listener.
     Expose(Option<String>),
+    /// Sets the exposed host, and the address to bind for it.
+    ExposeOn(String, Ipv4Addr),
     /// Adds a service. Without a port, a saved port is kept.
     With(Service, Option<u16>),
     /// Removes a service.
@@ -75,25 +82,33 @@ impl OptionChange {
         }
     }
 
-    /// Parses an IPv4 address, a host name, or `none`.
-    pub fn expose(host: &str) -> Result<OptionChange, String> {
+    /// Parses `HOST[@ADDRESS]` or `none`. `0.0.0.0` alone advertises the machine's host name.
+    pub fn expose(text: &str) -> Result<OptionChange, String> {
+        if text.parse() == Ok(Ipv4Addr::UNSPECIFIED) {
+            return Ok(OptionChange::ExposeOn(sys::host_name(), Ipv4Addr::UNSPECIFIED));
+        }
+        let (host, address) =
+            text.split_once('@').map_or((text, None), |(host, address)| (host, Some(address)));
         let is_label = |label: &str| {
             !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
         };
-        // A name opens all interfaces, so a mistyped address or a YAML boolean must not pass for
-        // one.
+        // With SASL, a name opens all interfaces, so a mistyped address or a YAML boolean must not
+        // pass for one.
         let is_name = host.split('.').all(is_label)
             && host.rsplit('.').next().is_some_and(|last| last.starts_with(char::is_alphabetic))
             && !["true", "false", "yes", "no", "on", "off", "null", "none", "localhost"]
                 .contains(&host.to_ascii_lowercase().as_str());
-        match host {
-            "none" | "false" => Ok(OptionChange::Expose(None)),
-            _ if is_name || host.parse::<Ipv4Addr>().is_ok_and(|ip| !ip.is_unspecified()) => {
-                Ok(OptionChange::Expose(Some(host.to_owned())))
+        let is_host = is_name || host.parse::<Ipv4Addr>().is_ok_and(|ip| !ip.is_unspecified());
+        match (host, address.map(str::parse)) {
+            ("none" | "false", None) => Ok(OptionChange::Expose(None)),
+            (_, None) if is_host => Ok(OptionChange::Expose(Some(host.to_owned()))),
+            (_, Some(Ok(address))) if is_host => {
+                Ok(OptionChange::ExposeOn(host.to_owned(), address))
             }
             _ => Err(format!(
-                "invalid host '{host}': expected the IPv4 address or name at which containers \
-                 reach this machine, such as 172.17.0.1 or host.docker.internal"
+                "invalid host '{text}': expected the IPv4 address or name at which containers \
+                 reach this machine, such as 172.17.0.1 or host.docker.internal, optionally with \
+                 @ADDRESS to bind"
             )),
         }
     }
@@ -144,9 +159,14 @@ impl Options {
             }
             OptionChange::Expose(host) => {
                 self.expose.clone_from(host);
+                self.expose_on = None;
                 if let Some(project) = &mut self.compose {
                     project.set_exposed_host(host.as_deref());
                 }
+            }
+            OptionChange::ExposeOn(host, address) => {
+                self.apply(&OptionChange::Expose(Some(host.clone())));
+                self.expose_on = Some(*address);
             }
             OptionChange::With(service, port) => {
                 let saved = self.services.entry(*service).or_default();
@@ -156,7 +176,7 @@ impl Options {
                 self.services.remove(service);
             }
             OptionChange::RegistryAuthorize(authorizes) => {
-                self.registry_authorizes = *authorizes;
+                self.registry_authorizes = Some(*authorizes);
                 if *authorizes {
                     self.services.entry(Service::Registry).or_default();
                 }
@@ -208,10 +228,21 @@ impl Options {
         if self.uses_oauth() { Some(Mechanism::Sha256.name()) } else { self.sasl.as_deref() }
     }
 
-    /// Returns the address that exposed listeners bind. A name may resolve only inside containers,
-    /// so it means all interfaces.
+    /// Returns the address that the launcher binds for exposed listeners.
+    ///
+    /// A name may resolve only inside containers. With SASL, it means all interfaces. Without, it
+    /// means loopback, to which the processes add the container bridges.
     pub fn exposed_ip(&self) -> Option<IpAddr> {
-        self.expose.as_ref().map(|host| host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()))
+        let host = self.expose.as_ref()?;
+        let for_name =
+            if self.sasl.is_some() { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+        Some(self.expose_on.or(host.parse().ok()).unwrap_or(for_name).into())
+    }
+
+    /// Returns whether the exposed listeners also bind the container bridges.
+    pub fn is_bridged(&self) -> bool {
+        let is_name = self.expose.as_ref().is_some_and(|host| host.parse::<Ipv4Addr>().is_err());
+        is_name && self.sasl.is_none() && self.expose_on.is_none()
     }
 
     /// The broker configs that the launcher controls, apart from [`MECHANISMS`].
@@ -311,8 +342,9 @@ impl ClusterState {
         &mut self,
         changes: &[OptionChange],
     ) -> Result<(), ClusterError> {
-        let listeners =
-            |options: &Options| (options.tls, options.sasl.clone(), options.expose.clone());
+        let listeners = |options: &Options| {
+            (options.tls, options.sasl.clone(), options.expose.clone(), options.expose_on)
+        };
         let before = self.options.clone();
         for change in changes {
             self.options.apply(change);
@@ -334,7 +366,7 @@ impl ClusterState {
             ));
         }
 
-        if self.options.registry_authorizes
+        if self.options.registry_authorizes == Some(true)
             && self.options.sasl.is_none()
             && self.options.services.contains_key(&Service::Registry)
         {

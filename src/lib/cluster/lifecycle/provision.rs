@@ -8,7 +8,9 @@ use std::process::Stdio;
 
 use tokio::process::Command;
 
-use crate::client::{Client, Isolation, OffsetSpec, PartitionInfo};
+use crate::client::{
+    Client, CredentialChange, ErrorCode, Isolation, Mechanism, OffsetSpec, PartitionInfo,
+};
 use crate::cluster::definition::environment::{AUTHORIZER, command_line};
 use crate::cluster::monitor::probe::{self, NodeAddress};
 use crate::cluster::store::home::{GRANTS, SEEDING, io_error_at};
@@ -20,31 +22,24 @@ use crate::cluster::{
 use crate::os::end_with_us;
 use crate::types::{Offset, TopicName, TopicPartition};
 
+/// Starts a line of [`GRANTS`] that names a user.
+const USER_GRANT: &str = "user create ";
+/// Starts a line of [`GRANTS`] that has the arguments of an ACL.
+const ACL_GRANT: &str = "acl add --";
+
 impl Environment {
-    /// Records the file's users and ACLs, and describes those that only the previous file had. They
-    /// remain in the cluster.
-    pub fn record_grants(&self, cluster: &Cluster) -> Result<Vec<String>, ClusterError> {
-        let users = self.users.iter().map(|user| format!("user create {}", user.name));
-        let current: Vec<String> =
-            users.chain(self.acls.iter().map(|acl| acl.arguments().join(" "))).collect();
-        let previous = cluster.home.read_text(GRANTS)?.unwrap_or_default();
-        if !(current.is_empty() && previous.is_empty()) {
-            cluster.home.write_private(GRANTS, &current.join("\n"))?;
-        }
-        Ok(previous.lines().map(str::to_owned).filter(|grant| !current.contains(grant)).collect())
+    /// Describes each of the file's users and ACLs as a line of [`GRANTS`].
+    fn grants(&self) -> Vec<String> {
+        let users = self.users.iter().map(|user| format!("{USER_GRANT}{}", user.name));
+        users.chain(self.acls.iter().map(|acl| acl.arguments().join(" "))).collect()
     }
 
     /// Checks that the cluster has the options that the file relies on.
     pub(in crate::cluster) fn check(&self, state: &ClusterState) -> Result<(), ClusterError> {
-        let lacks_authorizer = |node: &Process| {
-            !recovery::settings_in(&process::command_line(node.pid)).contains_key(AUTHORIZER)
-        };
         let reason =
             if state.options.sasl.is_none() && !(self.users.is_empty() && self.acls.is_empty()) {
                 "users and acls need SASL: add 'sasl: SCRAM-SHA-512'"
-            } else if !self.acls.is_empty()
-                && state.nodes.iter().filter_map(NodeState::alive).any(lacks_authorizer)
-            {
+            } else if !self.acls.is_empty() && lacks_authorizer(state) {
                 "acls need the authorizer, which the running nodes do not have: run 'klog cluster \
                  down' first"
             } else if !self.schemas.is_empty()
@@ -65,6 +60,71 @@ pub struct Provisioner<'a> {
 }
 
 impl Provisioner<'_> {
+    /// Like [`Provisioner::run`], but first removes the users and ACLs that only the previous file
+    /// had.
+    pub async fn replace_previous(&self) -> Result<(), ClusterError> {
+        let Cluster { home, state, .. } = self.cluster;
+        let previous = home.read_text(GRANTS)?.unwrap_or_default();
+        let mut current = self.environment.grants();
+        let dropped: Vec<&str> =
+            previous.lines().filter(|grant| !current.iter().any(|own| own == grant)).collect();
+        for grant in dropped {
+            if let Some(user) = grant.strip_prefix(USER_GRANT) {
+                self.delete_user(user).await?;
+            } else if lacks_authorizer(state) {
+                // The ACL has no effect now, and only an authorizer can remove it.
+                current.push(grant.to_owned());
+            } else {
+                self.remove_acl(grant).await?;
+            }
+        }
+
+        self.run().await?;
+        if !(current.is_empty() && previous.is_empty()) {
+            home.write_private(GRANTS, &current.join("\n"))?;
+        }
+        Ok(())
+    }
+
+    async fn delete_user(&self, user: &str) -> Result<(), ClusterError> {
+        let state = &self.cluster.state;
+        let client = state.connect_launcher(&state.brokers()).await?;
+        for mechanism in Mechanism::ALL {
+            let deleted =
+                client.admin().alter_user(user, &[CredentialChange::Delete(mechanism)]).await;
+            match deleted {
+                Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => (),
+                deleted => deleted?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes exactly the ACLs that a line of [`GRANTS`] added.
+    async fn remove_acl(&self, grant: &str) -> Result<(), ClusterError> {
+        let parts = grant.strip_prefix(ACL_GRANT).and_then(|rest| rest.rsplit_once(" -- "));
+        let Some((flags, operations)) = parts else { return Ok(()) };
+        let mut flags: Vec<&str> = flags.split(" --").collect();
+        let arguments = |subcommand: &str, flags: &[&str]| -> Vec<String> {
+            let flags = flags.iter().map(|flag| format!("--{flag}"));
+            let start = ["acl".to_owned(), subcommand.to_owned()];
+            start.into_iter().chain(flags).chain(operations.split(' ').map(str::to_owned)).collect()
+        };
+        let context = format!("cannot undo '{grant}', which is no longer in the file");
+        // `acl remove` fails for an ACL that is already gone.
+        self.klog(&context, arguments("add", &flags)).await?;
+
+        // An omitted filter would match other ACLs too.
+        if !flags.contains(&"deny") {
+            flags.push("allow");
+        }
+        if !flags.iter().any(|flag| flag.starts_with("from=")) {
+            flags.push("from=*");
+        }
+        flags.push("yes");
+        self.klog(&context, arguments("remove", &flags)).await
+    }
+
     pub async fn run(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
         for (index, acl) in self.environment.acls.iter().enumerate() {
@@ -170,6 +230,14 @@ impl Provisioner<'_> {
     fn failed(&self, message: String) -> ClusterError {
         io_error_at(&self.environment.path)(io::Error::other(message))
     }
+}
+
+/// Returns whether a running node has no authorizer.
+fn lacks_authorizer(state: &ClusterState) -> bool {
+    let has_authorizer = |node: &Process| {
+        recovery::settings_in(&process::command_line(node.pid)).contains_key(AUTHORIZER)
+    };
+    !state.nodes.iter().filter_map(NodeState::alive).all(has_authorizer)
 }
 
 async fn was_written(client: &Client, topic: &TopicName) -> Result<bool, ClusterError> {

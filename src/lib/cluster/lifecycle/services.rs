@@ -82,6 +82,11 @@ impl Service {
         self.spec().url_variable
     }
 
+    /// Returns whether `--expose` applies to the service.
+    pub fn is_exposed(self) -> bool {
+        self.spec().is_exposed
+    }
+
     pub(in crate::cluster) fn owns_file(name: &str) -> bool {
         name.split_once('.').is_some_and(|(stem, extension)| {
             Service::named(stem).is_some() && ["json", "out", "log"].contains(&extension)
@@ -126,6 +131,8 @@ struct Record {
     address: SocketAddr,
     /// The part of the URL after the port.
     path: String,
+    #[serde(default)]
+    is_https: bool,
     /// Identifies the cluster's directory, so that a copy does not take over the original's
     /// process.
     directory_inode: u64,
@@ -179,9 +186,10 @@ impl Home {
         service: Service,
         host: Option<&str>,
     ) -> Option<String> {
-        let Record { address, path, .. } = self.record(service)?;
+        let Record { address, path, is_https, .. } = self.record(service)?;
         let local = if address.ip().is_unspecified() { HOST } else { address.ip() };
-        Some(format!("http://{}:{}{path}", host.unwrap_or(&local.to_string()), address.port()))
+        let scheme = if is_https { "https" } else { "http" };
+        Some(format!("{scheme}://{}:{}{path}", host.unwrap_or(&local.to_string()), address.port()))
     }
 
     /// Returns the port of each service at its last start.
@@ -303,6 +311,7 @@ impl Cluster {
                     state.brokers(),
                     state.security(),
                     state.options.expose.clone(),
+                    state.options.expose_on,
                     state.options.compose.clone(),
                 )
             };
@@ -381,6 +390,7 @@ impl Cluster {
             program,
             &self.home,
             &self.state,
+            service,
             &args,
             [&self.home.folder().join(&out), &log],
         );
@@ -418,6 +428,7 @@ impl Cluster {
                 wanted: DesiredState::Running,
                 address,
                 path,
+                is_https: self.uses_https(service),
                 directory_inode: self.home.inode(),
             },
         )?;
@@ -433,12 +444,30 @@ impl Cluster {
             .map(OsString::from)
             .collect();
         args.extend(self.state.launcher_flags().map(OsString::from));
-        if service == Service::Registry && self.state.options.registry_authorizes {
-            args.push("--authorize".into());
-        } else if let Some(flag) = self.compose_flag(service) {
-            args.push(flag.into());
+        if self.uses_https(service) {
+            let keystore = self.home.folder().join(credentials::BROKER_KEYSTORE);
+            args.extend(["--tls-cert".into(), keystore.into()]);
         }
+
+        let authorizes = self.state.options.registry_authorizes;
+        let flag = match (service, authorizes) {
+            (Service::Registry, Some(true)) => Some("--authorize"),
+            (Service::Registry, Some(false)) => {
+                self.compose_flag(service).or(Some("--no-authorize"))
+            }
+            (Service::Registry, None) | (Service::Issuer | Service::Console, _) => {
+                self.compose_flag(service)
+            }
+        };
+        args.extend(flag.map(OsString::from));
         args
+    }
+
+    /// Clients send their passwords to a service, so one that leaves loopback is as encrypted as
+    /// the nodes.
+    fn uses_https(&self, service: Service) -> bool {
+        let options = &self.state.options;
+        service.is_exposed() && options.tls && options.expose.is_some()
     }
 
     /// The flag that makes a service behave like the container that it replaces.
@@ -483,7 +512,7 @@ pub fn schema_id_file() -> Option<PathBuf> {
 }
 
 fn port_and_path(url: &str) -> Option<(u16, String)> {
-    let (_, rest) = url.strip_prefix("http://")?.split_once(':')?;
+    let (_, rest) = url.split_once("://")?.1.split_once(':')?;
     let (port, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     Some((port.parse().ok()?, path.to_owned()))
 }

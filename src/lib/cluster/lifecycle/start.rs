@@ -346,6 +346,7 @@ async fn bind_ports(
     state: &mut ClusterState,
     ids: &[BrokerId],
 ) -> Result<Vec<Sockets>, ClusterError> {
+    state.check_exposure()?;
     let all_down = state.living().is_empty();
     let reserved = reserved_ports(state);
     let exposed_ip = state.options.exposed_ip();

@@ -173,8 +173,12 @@ impl Plan {
         };
 
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
-        Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run())
-            .await?;
+        let provisioner = Provisioner { cluster: &cluster, environment, program: &self.program };
+        if self.anew {
+            Box::pin(provisioner.replace_previous()).await?;
+        } else {
+            Box::pin(provisioner.run()).await?;
+        }
         Box::pin(cluster.declare_request_faults(environment)).await?;
         self.home.save_definition(self, environment)?;
         undo.disarm();
@@ -186,6 +190,20 @@ impl Plan {
             cluster.sync_voters().await?;
         }
         Ok(Up { cluster, came: outcome, outdated })
+    }
+
+    /// Returns whether the nodes would start on existing records with default configs, because the
+    /// cluster has lost its state file and neither a running node nor the plan has configs.
+    pub fn reverts_to_default_configs(&self) -> bool {
+        let has_lost_state =
+            self.home.exists() && self.home.read().is_ok_and(|state| state.is_none());
+        if !has_lost_state || self.anew || !self.settings.is_empty() {
+            return false;
+        }
+        let dir = self.data.clone().unwrap_or_else(|| recovery::data_root(&self.home));
+        let has_records = |id: &BrokerId| data_dir::has_records(&dir.join(format!("node-{id}")));
+        recovery::node_ids_in(&dir).iter().any(has_records)
+            && recovery::from_running(&self.home).is_none()
     }
 
     /// Rejects a replication factor above the node count. The nodes return the same error while
@@ -343,7 +361,7 @@ impl Plan {
     }
 
     /// Applies the plan's broker configs, which take effect at each node's next start.
-    fn apply_configs(&self, state: &mut ClusterState) {
+    pub fn apply_configs(&self, state: &mut ClusterState) {
         let is_kept = |key: &String| !self.anew && !self.unset.contains(key);
         state.settings.retain(|key, _| is_kept(key));
         for node in &mut state.nodes {

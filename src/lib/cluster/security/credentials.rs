@@ -106,6 +106,7 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
     let hosts = ["localhost".to_owned(), HOST.to_string(), "::1".to_owned()]
         .into_iter()
         .chain(options.expose.clone())
+        .chain(options.expose_on.filter(|ip| !ip.is_unspecified()).map(|ip| ip.to_string()))
         .collect();
     let mut broker = params("klog broker", hosts, BROKER_YEARS)?;
     broker.use_authority_key_identifier_extension = true;
@@ -122,11 +123,15 @@ impl ClusterState {
         self.dir().map(|dir| dir.join(name)).unwrap_or_default()
     }
 
+    /// Returns the path of the CA certificate, if the cluster uses TLS.
+    pub fn ca_file(&self) -> Option<String> {
+        self.options.tls.then(|| self.path(CA).display().to_string())
+    }
+
     /// Returns the TLS and SASL config with which a client connects as the generated super user.
     pub fn security(&self) -> SecurityConfig {
         let mut security = SecurityConfig { tls: self.options.tls, ..SecurityConfig::default() };
-        security.trusted.source =
-            self.options.tls.then(|| StoreSource::File(self.path(CA).display().to_string()));
+        security.trusted.source = self.ca_file().map(StoreSource::File);
         if let Some(mechanism) = self.options.password_mechanism() {
             security.login = true;
             security.mechanism = LoginMechanism::of_name(mechanism);
@@ -191,21 +196,31 @@ fn client_properties(
     let mut java = String::new();
     let mut librdkafka = String::new();
 
+    let ca = state.path(CA).display().to_string();
+    let java_truststore = |prefix: &str| {
+        let ca = java_escaped(&ca);
+        format!("{prefix}ssl.truststore.type=PEM\n{prefix}ssl.truststore.location={ca}\n")
+    };
     if options.tls {
-        let ca = state.path(CA).display().to_string();
-        java +=
-            &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", java_escaped(&ca));
+        java += &java_truststore("");
         librdkafka += &format!("ssl.ca.location={ca}\n");
     }
 
     if let Some(mechanism) = &options.sasl {
         const PACKAGE: &str = "org.apache.kafka.common.security";
         common += &format!("sasl.mechanism={mechanism}\n");
+        let mut more_options = String::new();
         let (module, user_option, password_option) = if options.uses_oauth() {
-            common += &format!(
-                "sasl.oauthbearer.token.endpoint.url={}\n",
-                url_of(Service::Issuer).unwrap_or_default()
-            );
+            let url = url_of(Service::Issuer).unwrap_or_default();
+            common += &format!("sasl.oauthbearer.token.endpoint.url={url}\n");
+            if url.starts_with("https:") {
+                let quoted = ca.replace('\\', "\\\\").replace('"', "\\\"");
+                more_options = format!(
+                    " ssl.truststore.type=\"PEM\" ssl.truststore.location=\"{}\"",
+                    java_escaped(&quoted)
+                );
+                librdkafka += &format!("https.ca.location={ca}\n");
+            }
             java += &format!(
                 "sasl.login.callback.handler.class=\
                  {PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n"
@@ -229,7 +244,7 @@ fn client_properties(
         };
         java += &format!(
             "sasl.jaas.config={PACKAGE}.{module}LoginModule required {user_option}=\"{USER}\" \
-             {password_option}=\"{password}\";\n"
+             {password_option}=\"{password}\"{more_options};\n"
         );
     }
 
@@ -238,6 +253,9 @@ fn client_properties(
         && let Some(url) = url_of(Service::Registry)
     {
         java += &format!("schema.registry.url={url}\n");
+        if url.starts_with("https:") {
+            java += &java_truststore("schema.registry.");
+        }
         if security.login {
             java += &format!(
                 "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info={USER}:{password}\n"

@@ -17,12 +17,14 @@ use rcgen::KeyPair;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
 
 use super::credentials::{ISSUER_KEY, key_pair};
-use crate::client::{ClientError, Password, SecurityConfig};
+use crate::client::{ClientError, KeyStore, Password, SecurityConfig};
 use crate::cluster::monitor::probe;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::{Cluster, ClusterError, Home, State};
@@ -68,12 +70,18 @@ impl TokenIssuer {
 
     /// Serves POST requests to any path until the listener fails.
     pub async fn serve(self, listener: TcpListener) -> io::Result<()> {
-        self.serve_from(Acceptor::new(listener.into_std()?, None)?).await
+        self.serve_from(Acceptor::new(listener.into_std()?, None)?, None).await
     }
 
-    /// Like [`TokenIssuer::serve`], for a listener that may have a second socket.
+    /// Like [`TokenIssuer::serve`], for a listener that may have more sockets. With a keystore, it
+    /// serves HTTPS.
     #[doc(hidden)]
-    pub async fn serve_from(self, mut listener: Acceptor) -> io::Result<()> {
+    pub async fn serve_from(
+        self,
+        mut listener: Acceptor,
+        keystore: Option<&KeyStore>,
+    ) -> io::Result<()> {
+        let tls: Option<TlsAcceptor> = keystore.map(KeyStore::acceptor).transpose()?;
         let issuer = Arc::new(self);
         let mut connections = JoinSet::new();
         loop {
@@ -82,23 +90,34 @@ impl TokenIssuer {
             }
             let (stream, _) = listener.accept().await?;
             let issuer = Arc::clone(&issuer);
-            let service = service_fn(move |request: Request<_>| {
-                let issuer = Arc::clone(&issuer);
-                let authorization = if request.method() == Method::POST {
-                    request.headers().get(AUTHORIZATION).cloned()
-                } else {
-                    None
-                };
-                async move {
-                    let granted = issuer.grant(authorization).await;
-                    Ok::<_, Infallible>(response(granted))
+            let tls = tls.clone();
+            connections.spawn(timeout(CONNECTION_TIMEOUT, async move {
+                match tls {
+                    Some(tls) => issuer.serve_connection(tls.accept(stream).await?).await,
+                    None => issuer.serve_connection(stream).await,
                 }
-            });
-            connections.spawn(timeout(
-                CONNECTION_TIMEOUT,
-                http1::Builder::new().serve_connection(TokioIo::new(stream), service),
-            ));
+            }));
         }
+    }
+
+    async fn serve_connection(
+        self: Arc<Self>,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+    ) -> io::Result<()> {
+        let service = service_fn(move |request: Request<_>| {
+            let issuer = Arc::clone(&self);
+            let authorization = if request.method() == Method::POST {
+                request.headers().get(AUTHORIZATION).cloned()
+            } else {
+                None
+            };
+            async move {
+                let granted = issuer.grant(authorization).await;
+                Ok::<_, Infallible>(response(granted))
+            }
+        });
+        let served = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+        served.map_err(io::Error::other)
     }
 
     /// Returns a token for the Basic credentials in `authorization`. The issuer stores no

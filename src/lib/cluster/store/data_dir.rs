@@ -32,6 +32,23 @@ pub fn has_quorum(data: &Path) -> bool {
     fs::metadata(data.join(files::QUORUM).join(files::QUORUM_LOG)).is_ok_and(|log| log.len() > 0)
 }
 
+/// Returns whether the data directory has records outside the internal topics, which set their own
+/// retention.
+pub fn has_records(data: &Path) -> bool {
+    let is_internal =
+        |name: &str| ["__", "_schemas-", "klog-probe-"].iter().any(|start| name.starts_with(start));
+    let is_written = |dir: &Path, name: &str| {
+        files::of_segment(name).is_some_and(|(_, extension)| extension == "log")
+            && fs::metadata(dir.join(name)).is_ok_and(|segment| segment.len() > 0)
+    };
+    names_in(data).iter().any(|partition| {
+        let dir = data.join(partition);
+        TopicPartition::parse(partition).is_some()
+            && !is_internal(partition)
+            && names_in(&dir).iter().any(|name| is_written(&dir, name))
+    })
+}
+
 /// Returns the cluster id recorded in a data directory, if there is one.
 pub fn cluster_id(data: &Path) -> Option<String> {
     fs::read_to_string(data.join(META))

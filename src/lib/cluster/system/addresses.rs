@@ -1,10 +1,13 @@
 //! The addresses that a cluster's processes bind, and those at which the launcher reaches its
 //! nodes.
 
+use std::net::Ipv4Addr;
+
 use super::ports::HOST;
 use crate::client::{Client, ClientError, ConnectOptions};
-use crate::cluster::{ClusterState, NodeState};
+use crate::cluster::{ClusterError, ClusterState, NodeState};
 use crate::config;
+use crate::os::bridges;
 
 impl ClusterState {
     /// Connects the launcher to the cluster through `brokers`, which must be among its nodes.
@@ -26,6 +29,36 @@ impl ClusterState {
                 options.pinned.insert(node.id(), node.address());
             }
         }
+    }
+
+    /// Fails if other machines could use the cluster without a password, unless the user chose the
+    /// address to bind.
+    pub(in crate::cluster) fn check_exposure(&self) -> Result<(), ClusterError> {
+        let options = &self.options;
+        if options.sasl.is_some() || options.expose_on.is_some() {
+            return Ok(());
+        }
+        let Some(Ok(ip)) = options.expose.as_deref().map(str::parse::<Ipv4Addr>) else {
+            return Ok(());
+        };
+        let is_reachable = bridges::is_network_address(ip)
+            .map_err(|source| ClusterError::Io { path: "--expose".into(), source })?;
+        if is_reachable {
+            return Err(self.invalid(&format!(
+                "{ip} is not on a container bridge, so other machines could use the cluster; add \
+                 --sasl SCRAM-SHA-512, or allow that with --expose {ip}@{ip}"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the container bridges that the exposed listeners bind besides loopback.
+    #[doc(hidden)]
+    pub fn bridge_addresses(&self) -> Vec<Ipv4Addr> {
+        if !self.options.is_bridged() {
+            return Vec::new();
+        }
+        bridges::bridge_addresses().unwrap_or_default()
     }
 
     /// Describes each address that `node` listens on.

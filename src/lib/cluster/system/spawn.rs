@@ -21,9 +21,10 @@ use super::process::{self, Process};
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials;
 use crate::cluster::store::home::random_secret;
-use crate::cluster::{ClusterError, ClusterState, Home, NodeState, VARIABLE};
+use crate::cluster::{ClusterError, ClusterState, Home, NodeState, Service, VARIABLE};
 use crate::config::{self, Key};
 pub use crate::fault::NODE_OF;
+use crate::os::bridges::{ALL_PORTS, BRIDGED_PORTS};
 use crate::os::sys;
 use crate::types::CollectMap as _;
 
@@ -76,6 +77,13 @@ pub fn spawn(
         PORTS.into(),
         Vec::from_iter(sockets.iter().map(|socket| socket.port.to_string())).join(",").into(),
     );
+    if state.options.is_bridged() {
+        let published = state.options.published_listeners(node);
+        let exposed = published.iter().filter(|listener| listener.is_exposed());
+        let ports = exposed.map(|listener| listener.port).chain(node.exposed_port);
+        let ports = Vec::from_iter(ports.map(|port| port.to_string()));
+        environment.insert(BRIDGED_PORTS.into(), ports.join(",").into());
+    }
     let mut sensitive = state.options.broker_configs(node);
     sensitive.retain(|name, _| is_sensitive(name));
     environment.insert(SENSITIVE_CONFIGS.into(), serde_json::json!(sensitive).to_string().into());
@@ -100,10 +108,14 @@ pub fn spawn_service(
     program: &Path,
     home: &Home,
     state: &ClusterState,
+    service: Service,
     args: &[OsString],
     output: [&Path; 2],
 ) -> io::Result<Process> {
     let mut environment = with_markers(client_environment(home), SERVICE_OF, home.folder(), state);
+    if service.is_exposed() && state.options.is_bridged() {
+        environment.insert(BRIDGED_PORTS.into(), ALL_PORTS.into());
+    }
     let needs_token =
         state.options.compose.as_ref().is_some_and(|project| project.console_needs_token);
     let keeps_token = needs_token || state.options.sasl.is_some();
@@ -228,7 +240,8 @@ fn with_markers(
     home: &Path,
     state: &ClusterState,
 ) -> Variables {
-    environment.retain(|name, _| ![NODE_OF, SERVICE_OF, OWNER].iter().any(|own| name == own));
+    let inherited = [NODE_OF, SERVICE_OF, OWNER, BRIDGED_PORTS];
+    environment.retain(|name, _| !inherited.iter().any(|own| name == own));
     environment.insert(marker.into(), home.into());
     if let Some(owner) = &state.owner {
         environment.insert(OWNER.into(), serde_json::json!(owner).to_string().into());

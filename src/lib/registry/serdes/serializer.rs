@@ -25,12 +25,12 @@ impl Serializer {
         topic_subject: Option<&str>,
     ) -> Result<Serializer, SerdeError> {
         let (name, message) = split_message(selector);
-        let (id, text) = if let Some(id) = name.strip_prefix("id:") {
+        let (id, text, encrypts) = if let Some(id) = name.strip_prefix("id:") {
             let id = id.parse().map_err(|_| {
                 SerdeError::Schema(format!("invalid schema id '{id}': expected a number"))
             })?;
             let text = registry.schema_by_id_for(id, topic_subject)?;
-            (id, text)
+            (id, text, registry.id_encrypts(id, topic_subject)?)
         } else {
             // A subject can contain colons, as in `:.context:orders`.
             let versioned = name
@@ -38,8 +38,11 @@ impl Serializer {
                 .and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
             let (subject, version) = versioned.unwrap_or((name, Version::Latest));
             let found = registry.version(subject, version)?;
-            (found.id, found.text.relative_to(&found.subject))
+            (found.id, found.text.relative_to(&found.subject), found.encrypts)
         };
+        if encrypts {
+            return Err(needs_encryption(id));
+        }
         let schema = registry.parse(&text)?.with_message(message)?;
         Ok(Serializer::with_id(id, PayloadCodec::new(schema)))
     }
@@ -54,6 +57,9 @@ impl Serializer {
         let (file, local) = selector.load_file()?;
         let text = file.register_imports(registry, subject)?;
         let (version, is_new) = ensure_registered(registry, subject, &text, false)?;
+        if version.encrypts {
+            return Err(needs_encryption(version.id));
+        }
         Ok((Serializer::with_id(version.id, local.codec), is_new.then_some(version.id)))
     }
 
@@ -103,4 +109,11 @@ impl Serializer {
         }
         Ok(encoded?)
     }
+}
+
+fn needs_encryption(id: i32) -> SerdeError {
+    SerdeError::Schema(format!(
+        "schema {id} has a rule that encrypts its data, which klog would write in clear text; use \
+         a producer that runs the rule, or a version without it"
+    ))
 }

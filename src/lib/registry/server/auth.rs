@@ -19,33 +19,35 @@ use crate::client::{
     Client, ClientConfig, ClientError, ConnectOptions, LoginMechanism, OAuthConfig, Password,
 };
 
-/// How long accepted credentials and allowed operations are not checked again.
-const CACHE_TTL: Duration = Duration::from_secs(60);
+/// How long reads rely on what the brokers have accepted and allowed.
+pub const CACHE_TTL: Duration = Duration::from_secs(60);
 const CACHED_MAX: usize = 10_000;
 const CONCURRENT_CONNECTIONS_MAX: usize = 8;
 
 type Digest = [u8; 32];
 
 pub struct Authenticator {
+    requires_auth: bool,
     /// The digests of `USER:PASSWORD`.
     users: Vec<Digest>,
     /// The registry's own connection, which is the template for those of its callers if it uses
     /// SASL.
     brokers: ClientConfig,
-    /// Without the registry's password command or IAM identity, which would authenticate any
-    /// caller.
     options: ConnectOptions,
     /// By the digest of the `Authorization` header.
     sessions: Mutex<HashMap<Digest, Arc<Session>>>,
     connections: Semaphore,
 }
 
-/// The authenticated sender of a request.
+/// The sender of a request.
+#[derive(Clone)]
 pub struct Caller {
-    credentials: Credentials,
+    /// `None` if the registry requires no authentication.
+    credentials: Option<Credentials>,
     session: Arc<Session>,
 }
 
+#[derive(Clone)]
 struct Credentials {
     /// `None` for a bearer token.
     user: Option<String>,
@@ -54,42 +56,47 @@ struct Credentials {
 
 struct Session {
     started: Instant,
-    /// The SASL mechanism with which the brokers accepted the credentials. `None` for a fixed user.
+    /// The SASL mechanism with which the brokers accepted the credentials. `None` for a fixed or an
+    /// anonymous user.
     mechanism: Option<&'static str>,
     grants: Mutex<Grants>,
 }
 
 impl Authenticator {
     pub fn new(
+        requires_auth: bool,
         users: &[Password],
         brokers: ClientConfig,
         options: &ConnectOptions,
     ) -> Authenticator {
         let users = users.iter().map(|user| digest(user.reveal())).collect();
         Authenticator {
+            requires_auth,
             users,
             brokers,
-            options: options.without_credentials(),
+            options: options.clone(),
             sessions: Mutex::default(),
             connections: Semaphore::new(CONCURRENT_CONNECTIONS_MAX),
         }
     }
 
     pub async fn check(&self, headers: &HeaderMap) -> ApiResult<Caller> {
-        let header = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let header = header
-            .ok_or_else(|| Code::Unauthorized.with("the registry requires authentication"))?;
-        let key = digest(header);
-        let credentials = Credentials::parse(header).ok_or_else(rejected)?;
+        let (key, credentials) = if self.requires_auth {
+            let header = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+            let header = header
+                .ok_or_else(|| Code::Unauthorized.with("the registry requires authentication"))?;
+            (digest(header), Some(Credentials::parse(header).ok_or_else(rejected)?))
+        } else {
+            (Digest::default(), None)
+        };
         let is_current = |session: &Session| session.started.elapsed() < CACHE_TTL;
         if let Some(session) = lock(&self.sessions).get(&key).filter(|session| is_current(session))
         {
             return Ok(Caller { credentials, session: Arc::clone(session) });
         }
-        let mechanism = if self.is_fixed_user(&credentials) {
-            None
-        } else {
-            Some(self.find_mechanism(&credentials).await?)
+        let mechanism = match &credentials {
+            Some(given) if !self.is_fixed_user(given) => Some(self.find_mechanism(given).await?),
+            Some(_) | None => None,
         };
         let session =
             Arc::new(Session { started: Instant::now(), mechanism, grants: Mutex::default() });
@@ -101,16 +108,30 @@ impl Authenticator {
         Ok(Caller { credentials, session })
     }
 
-    /// Connects to the brokers as `caller`. The permit limits the number of such connections.
+    /// Fails if the brokers no longer accept credentials that the cache has from them.
+    pub async fn confirm(&self, caller: &Caller) -> ApiResult<()> {
+        if caller.session.mechanism.is_some() {
+            drop(self.connect_as(caller).await?);
+        }
+        Ok(())
+    }
+
+    /// Connects to the brokers as `caller`, or as the registry for an anonymous one. The permit
+    /// limits the number of such connections.
     pub async fn connect_as(
         &self,
         caller: &Caller,
     ) -> ApiResult<(Client, Option<SemaphorePermit<'_>>)> {
+        let permit = self.connections.acquire().await.ok();
+        let Some(credentials) = &caller.credentials else {
+            let client = Box::pin(Client::connect_with(self.brokers.clone(), &self.options)).await;
+            let unavailable = |error| Code::Store.with(format!("cannot check the ACLs: {error}"));
+            return Ok((client.map_err(unavailable)?, permit));
+        };
         let mechanism = caller.session.mechanism.ok_or_else(|| {
             Code::Denied.with("not authorized: the brokers do not know this user")
         })?;
-        let permit = self.connections.acquire().await.ok();
-        let client = self.connect(mechanism, &caller.credentials).await?;
+        let client = self.connect(mechanism, credentials).await?;
         Ok((client.ok_or_else(rejected)?, permit))
     }
 
@@ -154,7 +175,9 @@ impl Authenticator {
         security.mechanism = LoginMechanism::of_name(mechanism);
         security.is_delegated = false;
         security.oauth = OAuthConfig::default();
-        match Box::pin(Client::connect_with(config, &self.options)).await {
+        // The registry's password command or IAM identity would authenticate any caller.
+        let options = self.options.without_credentials();
+        match Box::pin(Client::connect_with(config, &options)).await {
             Err(error) if error.is_retriable() && !matches!(error, ClientError::NoToken { .. }) => {
                 Err(Code::Store.with("cannot verify the credentials: the brokers are unavailable"))
             }

@@ -1,6 +1,7 @@
 //! The registry server: creates or validates its topic, loads it and serves the API.
 
 mod auth;
+mod authorizer;
 mod candidate;
 mod delete;
 mod error;
@@ -27,6 +28,8 @@ use futures_util::future::BoxFuture;
 use tokio::task::JoinSet;
 
 use self::auth::Authenticator;
+pub use self::authorizer::Authorization;
+use self::authorizer::{AuthorizerWatch, has_authorizer};
 use self::id_file::IdFile;
 use self::routes::AccessPolicy;
 use self::store::Store;
@@ -60,9 +63,9 @@ pub struct RegistryServerConfig {
     pub requires_auth: bool,
     /// `USER:PASSWORD` pairs that are accepted in addition to the brokers' SASL users.
     pub users: Vec<Password>,
-    /// Whether each caller is limited by the brokers' ACLs. It implies `requires_auth`, and
-    /// `client` must use SASL.
-    pub authorizes: bool,
+    /// Whether each caller is limited by the brokers' ACLs. Callers that need not authenticate have
+    /// the permissions of `client`.
+    pub authorization: Authorization,
     /// Rejects all changes, and does not create the topic.
     pub read_only: bool,
     /// Serves HTTPS instead of HTTP.
@@ -81,6 +84,9 @@ pub enum RegistryStartError {
     /// The topic is unsuitable or unreadable.
     #[error("{0}")]
     Topic(String),
+    /// The brokers have ACLs, which cannot apply to [`RegistryServerConfig::users`].
+    #[error("the brokers enforce ACLs, but do not know the registry's own users")]
+    UnknownUsers,
 }
 
 /// A registry that has loaded its topic.
@@ -106,7 +112,7 @@ impl RegistryServerConfig {
             replicas: None,
             requires_auth,
             users: Vec::new(),
-            authorizes: false,
+            authorization: Authorization::default(),
             read_only: false,
             tls: None,
             id_file: None,
@@ -120,13 +126,13 @@ impl RegistryServer {
         config: RegistryServerConfig,
     ) -> BoxFuture<'static, Result<RegistryServer, RegistryStartError>> {
         Box::pin(async move {
-            let (store, end) = open_with_retries(&config).await?;
+            let Opened { store, end, has_authorizer } = open_with_retries(&config).await?;
 
             let store = Arc::new(store);
             let mut reader = JoinSet::new();
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
-            log_warnings(&config, &store).await;
+            log_ignored_configs(&store).await;
             if let Some(path) = &config.id_file {
                 let mut state = store.state.write().await;
                 // This adds the existing ids. After a failure, the next registration reports it.
@@ -137,17 +143,22 @@ impl RegistryServer {
             let RegistryServerConfig {
                 requires_auth,
                 users,
-                authorizes,
+                authorization,
                 read_only,
                 tls,
                 options,
                 ..
             } = config;
-            let authenticator = (requires_auth || authorizes)
-                .then(|| Authenticator::new(&users, store.client.config().clone(), &options));
+            let authenticator = Authenticator::new(
+                requires_auth || authorization == Authorization::Always,
+                &users,
+                store.client.config().clone(),
+                &options,
+            );
+            let authorizer = AuthorizerWatch::new(authorization, has_authorizer);
             Ok(RegistryServer {
                 store,
-                policy: AccessPolicy { authenticator, authorizes, read_only },
+                policy: AccessPolicy { authenticator, authorizer, read_only },
                 tls,
                 reader,
             })
@@ -170,10 +181,15 @@ impl RegistryServer {
     }
 }
 
+/// The topic before it has been read.
+struct Opened {
+    store: Store,
+    end: Offset,
+    has_authorizer: bool,
+}
+
 /// Retries [`open`] until the start timeout, while the brokers are unreachable or too few.
-async fn open_with_retries(
-    config: &RegistryServerConfig,
-) -> Result<(Store, Offset), RegistryStartError> {
+async fn open_with_retries(config: &RegistryServerConfig) -> Result<Opened, RegistryStartError> {
     let started = Instant::now();
     let mut has_warned = false;
     let may_pass = |error: &ClientError| {
@@ -198,8 +214,9 @@ async fn open_with_retries(
     }
 }
 
-async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), RegistryStartError> {
+async fn open(config: &RegistryServerConfig) -> Result<Opened, RegistryStartError> {
     let client = Client::connect_with(store_config(config.client.clone()), &config.options).await?;
+    let has_authorizer = check_authorizer(&client, config).await?;
     let name = &config.topic;
     let topic = match client.refresh_topic(name, false).await {
         Err(ClientError::UnknownTopic { .. }) if config.read_only => {
@@ -248,36 +265,37 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
         )));
     }
 
-    Ok(Store::open(client, topic.tp(partition)).await?)
+    let (store, end) = Store::open(client, topic.tp(partition)).await?;
+    Ok(Opened { store, end, has_authorizer })
 }
 
-async fn log_warnings(config: &RegistryServerConfig, store: &Store) {
+/// Returns whether the brokers have an authorizer that the registry must follow.
+async fn check_authorizer(
+    client: &Client,
+    config: &RegistryServerConfig,
+) -> Result<bool, RegistryStartError> {
+    if config.authorization == Authorization::Never {
+        return Ok(false);
+    }
+    let has_authorizer = has_authorizer(client).await?;
+    if has_authorizer && !config.users.is_empty() {
+        return Err(RegistryStartError::UnknownUsers);
+    }
+    if !has_authorizer && config.authorization == Authorization::Always {
+        tracing::warn!(
+            target: "klog::registry",
+            "the brokers have no authorizer, so every user of the registry is allowed everything"
+        );
+    }
+    Ok(has_authorizer)
+}
+
+async fn log_ignored_configs(store: &Store) {
     let state = store.state.read().await;
     for entry in settings::ignored_configs(&state) {
         tracing::warn!(
             target: "klog::registry",
             "the registry does not apply the stored config {entry}"
-        );
-    }
-    drop(state);
-
-    let acls = store.client.admin().describe_acls().await;
-    let has_authorizer = match acls.map_err(|error| error.code()) {
-        Ok(_) | Err(Some(ErrorCode::ClusterAuthorizationFailed)) => true,
-        Err(Some(ErrorCode::SecurityDisabled)) => false,
-        Err(_) => return,
-    };
-    if has_authorizer && !config.authorizes && !config.read_only {
-        let fix = "to apply them, start it with --authorize, or pass --registry-authorize to 'klog \
-             serve' or 'klog cluster up'";
-        tracing::warn!(
-            target: "klog::registry",
-            "the brokers have ACLs, but every user of the registry can change every subject; {fix}"
-        );
-    } else if !has_authorizer && config.authorizes {
-        tracing::warn!(
-            target: "klog::registry",
-            "the brokers have no authorizer, so every user of the registry is allowed everything"
         );
     }
 }

@@ -47,8 +47,10 @@ impl Permissions {
         let allows = |grants: &Mutex<Grants>| {
             lock(grants).get(&resource).map(|operations| operations.contains(&operation))
         };
+        // A change never relies on the cache, so a revoked permission stops it at once.
+        let is_read = operation == AclOperation::Describe;
         match allows(&self.fetched)
-            .or_else(|| allows(self.caller.grants()).filter(|is_allowed| *is_allowed))
+            .or_else(|| allows(self.caller.grants()).filter(|is_allowed| *is_allowed && is_read))
         {
             Some(true) => return Ok(()),
             Some(false) => (),

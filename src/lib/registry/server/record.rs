@@ -134,7 +134,7 @@ impl Definition {
 
 impl StoredVersion {
     pub fn decode(value: &Value, fingerprint: Option<&[u8]>) -> Result<StoredVersion, String> {
-        let SubjectVersion { subject, version, id, guid, deleted, text } =
+        let SubjectVersion { subject, version, id, guid, deleted, text, .. } =
             SubjectVersion::from_json(value)?;
         let mut definition = Definition::new(text, value);
         if let Some(fingerprint) = fingerprint {

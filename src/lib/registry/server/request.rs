@@ -95,9 +95,19 @@ impl Request {
         // All checks run, so that one request to the brokers fetches what they lack.
         let checks = [
             self.require(AclOperation::Describe, &self.scope()),
+            if scope == self.scope() { Ok(()) } else { self.require_alias_target(&scope) },
             self.require(self.operation, &scope),
         ];
         checks.into_iter().collect()
+    }
+
+    /// Fails unless the caller may read the subject that the request's alias stands for.
+    fn require_alias_target(&self, target: &str) -> ApiResult<()> {
+        if self.may_read(target) {
+            return Ok(());
+        }
+        let alias = self.scope();
+        Err(Code::Denied.with(format!("not authorized: '{alias}' is an alias of {HIDDEN_SUBJECT}")))
     }
 
     /// Fails unless the caller may read the `references` of a schema in `subject`, and all that

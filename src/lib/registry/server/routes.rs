@@ -11,7 +11,8 @@ use axum::{RequestPartsExt as _, Router};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::auth::Authenticator;
+use super::auth::{Authenticator, Caller};
+use super::authorizer::AuthorizerWatch;
 use super::error::{ApiResult, Code};
 use super::permissions::Permissions;
 use super::request::{Handler, Reply, Request};
@@ -89,9 +90,8 @@ struct Api {
 
 /// How callers are authenticated and authorized.
 pub struct AccessPolicy {
-    pub authenticator: Option<Authenticator>,
-    /// Whether authenticated callers are limited by their ACLs.
-    pub authorizes: bool,
+    pub authenticator: Authenticator,
+    pub authorizer: AuthorizerWatch,
     pub read_only: bool,
 }
 
@@ -141,11 +141,9 @@ impl Api {
     ) -> ApiResult<Reply> {
         let (mut head, body) = request.into_parts();
         self.reject_web_pages(&head.headers)?;
-        let caller = match &self.policy.authenticator {
-            Some(authenticator) => Some(authenticator.check(&head.headers).await?),
-            None => None,
-        };
-        let permissions = if self.policy.authorizes { caller.map(Permissions::new) } else { None };
+        let caller = self.policy.authenticator.check(&head.headers).await?;
+        let acls_apply = self.policy.authorizer.acls_apply(&self.store.client).await;
+        let permissions = acls_apply.then(|| Permissions::new(caller.clone()));
 
         let path: RawPathParams =
             head.extract().await.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
@@ -167,10 +165,8 @@ impl Api {
         let is_immutable = is_immutable && request.param("subject").is_empty();
         for _ in 0..PERMISSION_FETCHES_MAX {
             let reply = self.dry_run(handler, is_immutable, &head.method, &request).await;
-            if let (Some(permissions), Some(authenticator)) =
-                (&request.permissions, &self.policy.authenticator)
-            {
-                let has_fetched = permissions.fetch_missing(authenticator).await?;
+            if let Some(permissions) = &request.permissions {
+                let has_fetched = permissions.fetch_missing(&self.policy.authenticator).await?;
                 if has_fetched {
                     continue;
                 }
@@ -181,11 +177,27 @@ impl Api {
                 _ if self.policy.read_only => {
                     Err(Code::NotPermitted.with("this registry instance was started read-only"))
                 }
-                _ => self.writer.write(&self.store, handler, &request).await,
+                _ => {
+                    if !acls_apply {
+                        self.confirm_unrestricted(&caller).await?;
+                    }
+                    self.writer.write(&self.store, handler, &request).await
+                }
             };
         }
         Err(Code::Store
             .with("cannot check the ACLs, because the subjects keep changing; try again"))
+    }
+
+    /// Checks before a change that the caller still exists, and that the brokers still have no
+    /// authorizer.
+    async fn confirm_unrestricted(&self, caller: &Caller) -> ApiResult<()> {
+        self.policy.authenticator.confirm(caller).await?;
+        match self.policy.authorizer.has_appeared(&self.store.client).await {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(Code::Store.with("the brokers have begun to enforce ACLs; try again")),
+            Err(error) => Err(Code::Store.with(format!("cannot check the ACLs: {error}"))),
+        }
     }
 
     /// Runs a handler without writing its records.

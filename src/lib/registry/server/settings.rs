@@ -158,7 +158,13 @@ fn put(setting: Setting, scope: String, mut value: Value, response: Value) -> Ap
 }
 
 fn delete(state: &State, request: &Request, setting: Setting) -> ApiResult<Reply> {
-    let previous = get(state, request, setting, Code::SubjectNotFound)?;
+    let mut previous = get(state, request, setting, Code::SubjectNotFound)?;
+    let target = state.alias_target(&request.scope());
+    if target.is_some_and(|target| !request.may_read(&target))
+        && let Some(fields) = previous.as_object_mut()
+    {
+        fields.remove("alias");
+    }
     Reply::after(tombstone(state, setting, &request.scope()).into_iter().collect(), previous)
 }
 

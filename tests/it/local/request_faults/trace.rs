@@ -36,9 +36,13 @@ impl Trace {
 
     /// Returns the remaining stdout and stderr.
     fn stop(self) -> (String, Vec<String>) {
+        self.stop_with_code(0)
+    }
+
+    fn stop_with_code(self, code: i32) -> (String, Vec<String>) {
         kill(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGTERM).unwrap();
         let output = self.child.wait_with_output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
         (String::from_utf8(output.stdout).unwrap(), self.stderr.map(Result::unwrap).collect())
     }
 
@@ -135,9 +139,10 @@ fn a_slow_reader_loses_counted_lines_and_blocks_no_request() {
         ..Default::default()
     };
     (0..400).for_each(|_| drop(connection.call(5, &request)));
-    let (stdout, stderr) = trace.stop();
+    let (stdout, stderr) = trace.stop_with_code(1);
+    let losses = stderr.iter().filter_map(|line| line.strip_prefix("klog: lost "));
     let lost_count: usize =
-        stderr.iter().map(|line| line.split(' ').nth(2).unwrap().parse::<usize>().unwrap()).sum();
+        losses.map(|line| line.split(' ').next().unwrap().parse::<usize>().unwrap()).sum();
     assert!(lost_count > 0);
     assert_eq!(stdout.lines().count() + lost_count, 400);
 }

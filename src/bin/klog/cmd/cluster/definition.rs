@@ -34,8 +34,9 @@ pub struct DefinitionArgs {
     sasl: Option<String>,
     /// Add a listener that containers reach at HOST
     ///
-    /// An IPv4 address such as 172.17.0.1 is the only address bound. A name such as
-    /// host.docker.internal binds all interfaces.
+    /// A name such as host.docker.internal binds loopback and the container bridges, or all
+    /// interfaces with --sasl. An IPv4 address binds only itself, and needs --sasl unless it is on
+    /// a bridge. HOST@ADDRESS binds ADDRESS, such as 0.0.0.0, even without --sasl.
     #[arg(long, value_name = "HOST")]
     expose: Option<String>,
     /// Also run services: registry, console
@@ -45,7 +46,8 @@ pub struct DefinitionArgs {
     with: Vec<String>,
     /// Run a schema registry that applies the ACLs
     ///
-    /// It needs --sasl. See --authorize in 'klog schema serve --help'.
+    /// Any registry does so if the nodes have an authorizer, unless you pass --without
+    /// registry-authorize. This flag undoes that, and needs --sasl.
     #[arg(long)]
     registry_authorize: bool,
     /// Turn off saved options or services

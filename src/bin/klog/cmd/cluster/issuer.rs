@@ -3,13 +3,15 @@
 use std::io::{self, Write as _};
 
 use anyhow::Context as _;
+use klog::client::{KeyStore, StoreSource};
 use klog::cluster::TokenIssuer;
 use klog::os::bind_listener;
+use klog::registry::ServerTls;
 use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, runtime};
-use crate::cmd::listen;
+use crate::cmd::{https, listen};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 
@@ -20,6 +22,9 @@ struct IssuerArgs {
     /// Address to listen on [default: 127.0.0.1:0]
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:0")]
     listen: String,
+    /// Serve HTTPS with this PEM certificate and key
+    #[arg(long, value_name = "FILE")]
+    tls_cert: Option<String>,
 }
 
 /// The line that `--json` prints when the issuer is ready.
@@ -46,17 +51,23 @@ fn run(args: IssuerArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let address = args.listen.as_str();
     let issuer = TokenIssuer::new(&args.cluster.home(ctx)?)?;
+    // An unusable file must fail before the URL is printed.
+    let scheme = ServerTls::scheme(https::load(args.tls_cert.as_deref(), None, "")?.as_ref());
+    let keystore = args
+        .tls_cert
+        .clone()
+        .map(|path| KeyStore { source: Some(StoreSource::File(path)), ..KeyStore::default() });
     runtime()?.block_on(async {
         let listener =
             bind_listener(address).with_context(|| format!("cannot listen on {address}"))?;
         let listener = listen::with_ipv6_loopback(listener, out)?;
-        let url = format!("http://{}/token", listener.address());
+        let url = format!("{scheme}://{}/token", listener.address());
         if out.json {
             out.print_json(&json!(Ready { url }))?;
         } else {
             out.line(url)?;
         }
         io::stdout().flush()?;
-        Ok(issuer.serve_from(listener).await?)
+        Ok(issuer.serve_from(listener, keystore.as_ref()).await?)
     })
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{parse_node_id, unique_ids};
 use crate::error::Failure;
 use crate::output::Output;
-use crate::output::report::{Report, Row};
+use crate::output::report::{Report, Row, list_of};
 
 /// A node or service on the command line.
 #[derive(Clone, Copy)]
@@ -149,6 +149,13 @@ pub fn note_addresses(home: &Home, state: &ClusterState, out: Output) {
             home.bound_service_address(service).map(|address| format!("  {service}: {address}")),
         );
     }
+    let bridges = state.bridge_addresses();
+    if !bridges.is_empty() {
+        lines.push(format!(
+            "  the exposed ports also on the container bridges: {}",
+            list_of(&bridges)
+        ));
+    }
     out.info(lines.join("\n"));
 }
 
@@ -169,35 +176,28 @@ pub fn note_access(state: &ClusterState, out: Output) {
     }
 }
 
-/// Warns if the registry ignores the ACLs, or if other machines may be able to connect without
-/// authentication or to read passwords despite TLS.
+/// Says what the exposed listeners of a cluster allow other machines to do.
 pub fn warn_if_open(state: &ClusterState, out: Output) {
     let options = state.options();
-    let has_authorizer = state.nodes.iter().any(|node| {
-        state.settings_of(node).get("authorizer.class.name").is_some_and(|class| !class.is_empty())
-    });
-    if has_authorizer
-        && options.services.contains_key(&Service::Registry)
-        && !options.registry_authorizes
-    {
-        out.warn(
-            "the registry ignores the ACLs, so each of its users can change every subject; apply \
-             them with --registry-authorize",
+    if options.is_bridged() && state.bridge_addresses().is_empty() {
+        out.info(
+            "this machine has no container bridge, so --expose binds only loopback; if containers \
+             cannot connect, add --sasl to bind all interfaces",
         );
     }
 
     let Some(ip) = options.exposed_ip().filter(|ip| !ip.is_loopback()) else { return };
-    if options.sasl.is_none() {
+    if options.sasl.is_none() && options.expose_on.is_some() {
         let address = if ip.is_unspecified() { "this machine".to_owned() } else { ip.to_string() };
         out.warn(format!(
             "anyone who can reach {address} can use the cluster; require authentication with \
              --sasl"
         ));
-    } else {
-        for service in options.services.keys().filter(|service| **service != Service::Console) {
+    } else if options.sasl.is_some() && !options.tls {
+        for service in options.services.keys().filter(|service| service.is_exposed()) {
             out.warn(format!(
                 "the {service} is exposed over plain HTTP, so clients send it their passwords \
-                 unencrypted"
+                 unencrypted; add --tls"
             ));
         }
     }

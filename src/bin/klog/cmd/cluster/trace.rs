@@ -12,7 +12,7 @@ use super::fault::FilterArgs;
 use super::{ClusterArgs, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Failure, SilentExit};
 use crate::output::report::{format_nodes, list_of};
 use crate::output::{Output, is_peer_closed, stdout_error};
 use crate::process::signals::Shutdown;
@@ -74,12 +74,20 @@ fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut trace = RequestTrace::attach(&home, &filter, args.all).await?;
         // Programs wait for this line, so -q does not hide it.
         out.warn(format!("tracing {}", format_nodes(trace.nodes())));
+        let mut is_complete = true;
         loop {
             let is_done = shutdown.is_requested() || is_peer_closed(&io::stdout());
             let Some(events) = trace.next(is_done).await else { break };
             for event in events {
+                if matches!(event, TraceEvent::Requests(_, _, 1..)) {
+                    is_complete = false;
+                }
                 print(event, out).map_err(stdout_error)?;
             }
+        }
+        if !is_complete {
+            // An error object would mix with the JSON lines on stdout.
+            return Err(SilentExit(1).into());
         }
         Ok(())
     })

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klog::cluster::{
-    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Home, NodeState, Plan,
-    PortChoice, Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
+    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Home, Plan, PortChoice,
+    Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
 };
 use klog::config::{self, ConfigError};
 use klog::toolkit::topic_config::lower_defaults;
@@ -69,6 +69,9 @@ struct UpArgs {
     /// Remove a saved broker config (repeatable)
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
+    /// Do not ask if the configs may shorten retention
+    #[arg(short, long)]
+    yes: bool,
     /// Only show what a Compose file would start
     #[arg(long)]
     dry_run: bool,
@@ -180,6 +183,15 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
 
     warn_ignored_configs(&plan, out);
     let saved_state = plan.home.read().ok().flatten();
+    if let Some(saved_state) = &saved_state {
+        confirm_lower_retention(saved_state, &plan, args.yes, out)?;
+    } else if plan.reverts_to_default_configs() {
+        let question = "The cluster has lost its state file with its configs, and the default \
+             retention may delete its records. Continue?";
+        out.confirm(question, args.yes).map_err(|failure| {
+            failure.hint("pass the configs again with --set or -f, or use -y to confirm")
+        })?;
+    }
     let detach = args.detach;
     let has_lost_state = plan.home.exists() && plan.home.read().is_ok_and(|state| state.is_none());
     runtime()?.block_on(async {
@@ -211,19 +223,8 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             ));
         }
         let state = up.cluster.state().clone();
-        if plan.anew {
-            // The cluster is up even if the record cannot be written.
-            let dropped = environment.record_grants(&up.cluster).unwrap_or_default();
-            for grant in dropped {
-                out.warn(format!(
-                    "'{grant}' is no longer in the file but was not undone; use 'klog user delete' \
-                     or 'klog acl remove'"
-                ));
-            }
-        }
         if let Some(saved_state) = &saved_state {
             warn_dropped_configs(saved_state, &plan, out);
-            warn_lower_retention(saved_state, &state, out);
         }
 
         if let StartOutcome::Started { ids, readiness: Readiness::TakesRecords } = &up.came {
@@ -354,20 +355,32 @@ fn warn_dropped_configs(saved_state: &ClusterState, plan: &Plan, out: Output) {
     }
 }
 
-/// Warns about config changes that may delete records.
-fn warn_lower_retention(saved_state: &ClusterState, state: &ClusterState, out: Output) {
-    let lowered_on = |node: &NodeState| {
-        Some(lower_defaults(
-            &saved_state.settings_of(saved_state.node(node.id()).ok()?),
-            &state.settings_of(node),
-        ))
-    };
-    for lowered in state.nodes.iter().filter_map(lowered_on).flatten().collect::<BTreeSet<_>>() {
-        out.warn(format!(
-            "topics that use the broker default may now delete records that they previously \
-             retained: {lowered}"
-        ));
+/// Asks before a change of the broker configs that may delete existing records.
+fn confirm_lower_retention(
+    saved_state: &ClusterState,
+    plan: &Plan,
+    yes: bool,
+    out: Output,
+) -> Result<(), Failure> {
+    let mut state = saved_state.clone();
+    plan.apply_configs(&mut state);
+    let mut lowered = BTreeSet::new();
+    for (before, after) in saved_state.nodes.iter().zip(&state.nodes) {
+        let configs = lower_defaults(&saved_state.settings_of(before), &state.settings_of(after));
+        if !configs.is_empty() && cluster::has_records(&before.data) {
+            lowered.extend(configs);
+        }
     }
+    if lowered.is_empty() {
+        return Ok(());
+    }
+
+    let question = format!(
+        "Topics that use the broker default may lose records with {}. Continue?",
+        Vec::from_iter(lowered).join(", ")
+    );
+    let confirmed = out.confirm(&question, yes);
+    confirmed.map_err(|failure| failure.hint("use -y to confirm, or keep the config with --set"))
 }
 
 /// Rejects an unknown key as a typo, unless another klog version saved it in this cluster.

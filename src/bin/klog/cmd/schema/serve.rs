@@ -8,7 +8,9 @@ use std::time::Duration;
 use klog::broker::ServerConfig;
 use klog::client::Password;
 use klog::os::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener};
-use klog::registry::{RegistryServer, RegistryServerConfig, ServerTls};
+use klog::registry::{
+    Authorization, RegistryServer, RegistryServerConfig, RegistryStartError, ServerTls,
+};
 use klog::toolkit::listeners::parse_listen_address;
 use klog::types::TopicName;
 use serde::Serialize;
@@ -41,16 +43,19 @@ struct ServeArgs {
     /// Defaults to the number of brokers, at most 3.
     #[arg(long, value_name = "N", value_parser = args::integer::<NonZeroU8>)]
     replicas: Option<NonZeroU8>,
-    /// Do not require clients to authenticate
+    /// Let anyone read and change every subject
     #[arg(long)]
     no_auth: bool,
-    /// Apply the brokers' ACLs to each client
+    /// Apply the brokers' ACLs, and fail without SASL
     ///
-    /// TOPIC-key and TOPIC-value follow the ACLs of TOPIC: describe to read, write to register,
-    /// delete to delete, and alter-configs to configure. Global changes need alter on the cluster.
-    /// The registry must connect to the brokers with SASL.
+    /// By default, they apply if the brokers have an authorizer.
     #[arg(long)]
     authorize: bool,
+    /// Ignore the brokers' ACLs
+    ///
+    /// Every user of the registry can then read and change every subject.
+    #[arg(long, conflicts_with = "authorize")]
+    no_authorize: bool,
     /// Reject all changes
     #[arg(long)]
     read_only: bool,
@@ -78,7 +83,10 @@ pub fn command() -> Subcommand {
              accepts writes. The brokers must support transactions.\n\n\
              If the registry authenticates to the brokers, its clients must authenticate too. It \
              accepts the brokers' SASL users and OAuth tokens, and the space-separated \
-             USER:PASSWORD pairs in KLOG_SCHEMA_REGISTRY_USERS.",
+             USER:PASSWORD pairs in KLOG_SCHEMA_REGISTRY_USERS.\n\n\
+             If the brokers have an authorizer, TOPIC-key and TOPIC-value follow the ACLs of \
+             TOPIC: describe to read, write to register, delete to delete, and alter-configs to \
+             configure. Global changes need alter on the cluster.",
         )
         .examples(&[("klog schema serve -b kafka:9092", "Serve on 127.0.0.1:8081")])
         .acls(&[(Resource::Topic, "create read write describe-configs"), (Resource::Txn, "write")])
@@ -100,7 +108,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     } else {
         add_users(&mut config)?;
     }
-    config.authorizes = args.authorize;
+    config.authorization = authorization(args.authorize, args.no_authorize || args.no_auth);
     config.read_only = args.read_only;
     config.id_file = klog::cluster::schema_id_file();
     config.tls = https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
@@ -126,7 +134,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut signals = klog::cluster::ShutdownSignals::new()?;
         let listener = listen::with_ipv6_loopback(listener, out)?;
         let server = tokio::select! {
-            loaded = RegistryServer::load(config) => loaded?,
+            loaded = RegistryServer::load(config) => loaded.map_err(|error| start_error(error, ""))?,
             _ = signals.next() => return Ok(()),
         };
         if out.json {
@@ -150,9 +158,12 @@ pub struct EmbeddedRegistryArgs {
     /// choose another listener, user or CA. See 'klog schema serve --help'.
     #[arg(long, value_name = "HOST:PORT")]
     pub registry_listen: Option<String>,
-    /// Apply the ACLs to the registry's clients
+    /// Apply the ACLs to the registry, and fail without SASL
     #[arg(long)]
     registry_authorize: bool,
+    /// Make the registry ignore the ACLs
+    #[arg(long, conflicts_with = "registry_authorize")]
+    registry_no_authorize: bool,
     /// Reject all changes to the registry
     #[arg(long)]
     registry_read_only: bool,
@@ -185,6 +196,7 @@ impl EmbeddedRegistry {
         let Some(address) = &args.registry_listen else {
             let flags = [
                 ("registry-authorize", args.registry_authorize),
+                ("registry-no-authorize", args.registry_no_authorize),
                 ("registry-read-only", args.registry_read_only),
                 ("registry-tls-cert", args.registry_tls_cert.is_some()),
                 ("registry-tls-key", args.registry_tls_key.is_some()),
@@ -198,7 +210,7 @@ impl EmbeddedRegistry {
         let mut config = server_config(client_config(ctx, broker)?);
         config.requires_auth |= broker.requires_authentication();
         add_users(&mut config)?;
-        config.authorizes = args.registry_authorize;
+        config.authorization = authorization(args.registry_authorize, args.registry_no_authorize);
         config.read_only = args.registry_read_only;
         config.tls = https::load(
             args.registry_tls_cert.as_deref(),
@@ -206,6 +218,13 @@ impl EmbeddedRegistry {
             "registry-",
         )?;
         check_authorize(&config, "registry-")?;
+        // The registry would find this only once the broker has joined its cluster.
+        let has_authorizer =
+            broker.settings.get("authorizer.class.name").is_some_and(|class| !class.is_empty());
+        let follows_brokers = config.authorization == Authorization::FollowBrokers;
+        if has_authorizer && follows_brokers && !config.users.is_empty() {
+            return Err(start_error(RegistryStartError::UnknownUsers, "registry-"));
+        }
         // The other nodes may start much later, and the topic must not be created with fewer
         // replicas because of that.
         config.replicas =
@@ -249,7 +268,9 @@ impl EmbeddedRegistry {
         }
         let mut stop = Box::pin(stop);
         let server = tokio::select! {
-            loaded = RegistryServer::load(self.config) => loaded?,
+            loaded = RegistryServer::load(self.config) => {
+                loaded.map_err(|error| start_error(error, "registry-"))?
+            }
             () = &mut stop => return Ok(()),
         };
         server.serve(Acceptor::new(self.listener, self.ipv6_loopback)?, stop).await;
@@ -324,9 +345,29 @@ fn add_users(config: &mut RegistryServerConfig) -> Result<(), Failure> {
     Ok(())
 }
 
+fn authorization(is_required: bool, is_disabled: bool) -> Authorization {
+    match (is_required, is_disabled) {
+        (true, _) => Authorization::Always,
+        (false, true) => Authorization::Never,
+        (false, false) => Authorization::FollowBrokers,
+    }
+}
+
+/// `prefix` starts the names of the registry's flags.
+fn start_error(error: RegistryStartError, prefix: &str) -> anyhow::Error {
+    if !matches!(error, RegistryStartError::UnknownUsers) {
+        return error.into();
+    }
+    let hint = format!(
+        "unset {USERS_VARIABLE} and connect with SASL, or let its users change every subject with \
+         --{prefix}no-authorize"
+    );
+    Failure::usage(error.to_string()).hint(hint).into()
+}
+
 /// Fails if `--PREFIXauthorize` cannot work with the other options.
 fn check_authorize(config: &RegistryServerConfig, prefix: &str) -> Result<(), Failure> {
-    if !config.authorizes {
+    if config.authorization != Authorization::Always {
         return Ok(());
     }
     let obstacle = if !config.client.security.login {

@@ -205,11 +205,6 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
         return Ok(());
     }
 
-    if config.key_requesting_inter_broker_tls().is_some() {
-        config
-            .settings
-            .entry("inter.broker.tls.mode".to_owned())
-            .or_insert_with(|| "require".to_owned());
     }
     let internal_listen = flags.internal_listen.ok_or_else(|| {
         let named = if uses_kafka_voters { "controller.quorum.voters" } else { "--peers" };

@@ -144,9 +144,8 @@ fn password_command() -> Subcommand {
 fn delete_command() -> Subcommand {
     Subcommand::new("delete", "Delete users, or their credentials for one mechanism", delete)
         .details(
-            "The users' ACLs and quotas are kept. Their open connections stay authenticated until \
-             they must re-authenticate, which brokers require only if connections.max.reauth.ms \
-             is set.",
+            "The users' ACLs and quotas are kept. klog brokers close their connections. Apache \
+             Kafka does so only after connections.max.reauth.ms, if that is set.",
         )
         .examples(&[(
             "klog user delete alice --dry-run",

@@ -56,8 +56,10 @@ pub fn load(
     let project = Project::read(first, overrides)?;
     let services = project.services()?;
 
-    let by_flag = flags.changes.iter().rev().find_map(|change| {
-        if let OptionChange::Expose(host) = change { Some(host.clone()) } else { None }
+    let by_flag = flags.changes.iter().rev().find_map(|change| match change {
+        OptionChange::Expose(host) => Some(host.clone()),
+        OptionChange::ExposeOn(host, _) => Some(Some(host.clone())),
+        _ => None,
     });
     let expose = by_flag.unwrap_or_else(|| (flags.saved_expose)(&project.name));
     let mut translation = Translation {

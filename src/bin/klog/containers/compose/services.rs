@@ -152,12 +152,10 @@ impl Translation<'_> {
             return Err(unsupported_in_registry(service, &setting.location, &setting.name));
         }
 
-        for problem in &config.unreadable {
-            self.warn_at(
-                service,
-                &service.location,
-                &format!("any login or TLS in its config is not applied: cannot read {problem}"),
-            );
+        if let Some(problem) = config.unreadable.first() {
+            let reason = format!("its config may require a login or TLS: cannot read {problem}");
+            let failure = service.error_at(&service.location, &reason);
+            return Err(failure.hint("provide the file, or skip it with --without registry"));
         }
         if let Some(level) = config
             .all(REGISTRY_COMPATIBILITY)

@@ -19,6 +19,7 @@ use crate::broker::api::context::Context;
 use crate::broker::api::dispatch::{self, Interception};
 use crate::broker::api::reply::{Close, Reply, Responder, close_connection};
 use crate::broker::config::listeners::listener_settings;
+use crate::broker::net::revocation::UserCredentials;
 use crate::broker::state::request_memory::UNCOUNTED_BYTES;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
@@ -41,25 +42,29 @@ use super::transport::{Transport, oversized_frame_reason};
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
 const FAILURE_DELAY_MS_DEFAULT: usize = 100;
 
-/// Authenticates a client, and returns when its session expires, if ever. Returns `None` if the
-/// connection must be closed.
-pub async fn authenticate(
-    cx: Context,
-    transport: &mut Transport,
-) -> Option<(Context, Option<Instant>)> {
-    let (user, expiry) = run_exchange(&cx, transport, &mut BytesMut::new(), None).await.ok()?;
-    Some((Context { user: user.into(), ..cx }, expiry))
+/// The result of a successful exchange.
+pub struct Authenticated {
+    pub user: String,
+    /// When the session expires, if ever.
+    pub expiry: Option<Instant>,
+    /// Set if the user is one of the cluster's SCRAM users.
+    pub credentials: Option<UserCredentials>,
 }
 
-/// Re-authenticates a client as the same user (KIP-368), and returns when the new session expires.
-/// `handshake` is its SaslHandshake frame, and `inbox` has the bytes received after that.
+/// Authenticates a client.
+pub async fn authenticate(cx: &Context, transport: &mut Transport) -> Result<Authenticated, Close> {
+    run_exchange(cx, transport, &mut BytesMut::new(), None).await
+}
+
+/// Re-authenticates a client as the same user (KIP-368). `handshake` is its SaslHandshake frame,
+/// and `inbox` has the bytes received after that.
 pub async fn reauthenticate(
     cx: &Context,
     transport: &mut Transport,
     inbox: &mut BytesMut,
     handshake: Bytes,
-) -> Result<Option<Instant>, Close> {
-    run_exchange(cx, transport, inbox, Some(handshake)).await.map(|(_, expiry)| expiry)
+) -> Result<Authenticated, Close> {
+    run_exchange(cx, transport, inbox, Some(handshake)).await
 }
 
 async fn run_exchange(
@@ -67,7 +72,7 @@ async fn run_exchange(
     transport: &mut Transport,
     inbox: &mut BytesMut,
     renewal: Option<Bytes>,
-) -> Result<(String, Option<Instant>), Close> {
+) -> Result<Authenticated, Close> {
     let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
     let lifetime = cx.node.settings().connections_reauth_ms_max.map(Duration::from_millis);
     let settings = listener_settings(&cx.node.config.settings, &cx.listener.name);
@@ -86,6 +91,7 @@ async fn run_exchange(
         inbox,
         outbox: Outbox::default(),
         selection: None,
+        credentials: None,
         is_reauthentication: renewal.is_some(),
         lifetime,
         failure_delay,
@@ -101,6 +107,8 @@ struct SaslExchange<'a> {
     inbox: &'a mut BytesMut,
     outbox: Outbox,
     selection: Option<Selection>,
+    /// What the client's password was verified against.
+    credentials: Option<UserCredentials>,
     /// Whether the client has authenticated on this connection before.
     is_reauthentication: bool,
     /// The session lifetime: `connections.max.reauth.ms`, or less if the token expires earlier.
@@ -134,9 +142,8 @@ enum Stage {
 }
 
 impl SaslExchange<'_> {
-    /// Runs the exchange, and returns the user and the session's expiry. `first` is a frame that
-    /// has already been received.
-    async fn run(mut self, mut first: Option<Bytes>) -> Result<(String, Option<Instant>), Close> {
+    /// Runs the exchange. `first` is a frame that has already been received.
+    async fn run(mut self, mut first: Option<Bytes>) -> Result<Authenticated, Close> {
         for _ in 0..limits::LOGIN_MESSAGES_MAX {
             let frame = match first.take() {
                 Some(frame) => frame,
@@ -150,10 +157,9 @@ impl SaslExchange<'_> {
                 selection => self.handle_request(selection, frame).await?,
             };
             if let Some(user) = user {
-                return Ok((
-                    user,
-                    self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime)),
-                ));
+                let expiry =
+                    self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+                return Ok(Authenticated { user, expiry, credentials: self.credentials });
             }
         }
         Err(close_connection(&self.cx, CloseReason::Unauthenticated))
@@ -391,7 +397,10 @@ impl SaslExchange<'_> {
             {
                 Err(ScramError::ForAnother)
             }
-            LoginStep::Proven(user, response) => Ok(Outcome::Authenticated(user, response.into())),
+            LoginStep::Proven(user, response) => {
+                self.credentials = Some(UserCredentials::of(&user, &image));
+                Ok(Outcome::Authenticated(user, response.into()))
+            }
             LoginStep::Claimed(user, password) => {
                 if let Some(declared) = &self.cx.listener.declared {
                     return if declared.has(&user, &password) {
@@ -409,6 +418,7 @@ impl SaslExchange<'_> {
                     .get(&user)
                     .and_then(|credentials| credentials.last());
                 let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
+                self.credentials = Some(UserCredentials::of(&user, &image));
 
                 // A check costs thousands of hashes. The pool keeps password guessing from taking
                 // all threads and CPU time.

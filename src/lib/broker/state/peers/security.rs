@@ -10,7 +10,7 @@ use tokio_rustls::rustls::ServerConnection;
 
 use crate::access::Authorizer;
 use crate::broker::config::ServerConfig;
-use crate::broker::config::inter_broker::TlsMode;
+use crate::broker::config::inter_broker::{TlsMode, key_requesting_tls};
 use crate::broker::config::listeners::inter_broker_settings;
 use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
 use crate::broker::telemetry::notices::{Notice, Notices};
@@ -76,7 +76,7 @@ impl PeerSecurity {
 
         if config.cluster.is_some()
             && mode != TlsMode::Require
-            && let Some(key) = config.key_requesting_inter_broker_tls()
+            && let Some(key) = key_requesting_tls(&config.settings)
         {
             notices.log_once(&Notice::PeerTlsOptional { key });
         }
