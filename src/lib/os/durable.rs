@@ -114,7 +114,7 @@ pub fn is_disk_failure(error: &io::Error) -> bool {
 
 /// Returns whether the file system or sandbox does not support a system call. This is no disk
 /// failure.
-pub(super) fn is_unsupported(error: &io::Error) -> bool {
+pub fn is_unsupported(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|errno| {
         [libc::EINVAL, libc::ENOSYS, libc::EOPNOTSUPP, libc::ENOTSUP].contains(&errno)
     })

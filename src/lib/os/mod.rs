@@ -31,7 +31,8 @@ pub use compat::*;
 pub use disk::{Disk, FolderDisk};
 pub use durable::{
     DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,
-    is_unwritable, read_optional, remove_tree, replace_file, sync_all, sync_folder, write_file,
+    is_unsupported, is_unwritable, read_optional, remove_tree, replace_file, sync_all, sync_folder,
+    write_file,
 };
 pub use file::{
     FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile,

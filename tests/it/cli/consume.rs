@@ -8,6 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{ChildStdout, Command, Stdio};
 
+use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::records::{
     BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches,
@@ -17,6 +18,7 @@ use nix::sys::signal::Signal;
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::consume_process::ConsumeProcess;
 use crate::support::produce::Produce;
+use crate::support::produce_process::{open_transaction, wait_for_exit};
 use crate::support::proxy::ProxiedNode;
 use crate::support::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, shutdown_signals, until};
@@ -333,7 +335,7 @@ fn timeout_before_the_end_is_a_failure() {
         ("end", &["-e"][..], 1, "0\n", "timed out before the end (--timeout), after 1 record"),
         ("range", &["-o", "0:2"], 1, "0\n", "timed out before the end (--timeout), after 1 record"),
         ("tail", &["--tail", "2"], 1, "", "timed out fetching the last records (--timeout)"),
-        ("follow", &[], 0, "0\n", ""),
+        ("follow", &[], 1, "0\n", "t-0 has more records, but fetching them timed out"),
     ];
     let started = cases.map(|(client, words, ..)| {
         ok(&node, &["quota", "set", "--client-id", client, "consumer_byte_rate=10"], b"");
@@ -695,7 +697,7 @@ fn out_of_range_committed_offset_follows_auto_offset_reset() {
 }
 
 #[test]
-fn throttling_past_the_timeout_is_reported() {
+fn throttling_past_the_timeout_is_a_failure() {
     let node = Node::start();
     ok(&node, &["quota", "set", "--client-defaults", "consumer_byte_rate=100"], b"");
     // The burst allowance is 1,000 bytes and each further 100 cost a second, giving many short
@@ -711,9 +713,84 @@ fn throttling_past_the_timeout_is_reported() {
         );
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(
-            output.status.success() && message.contains(&format!("{topic}-0 has more records")),
+            output.status.code() == Some(1)
+                && message.contains(&format!("{topic}-0 has more records")),
             "{output:?}"
         );
         assert!(message.contains("throttled by a broker quota"), "{output:?}");
     }
+}
+
+#[test]
+fn bounded_read_waits_for_the_transactions_that_were_open_at_its_start() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "-k", "k"], b"first\n");
+    let (producer, stdin) = open_transaction(&node, "t", "open");
+    ok(&node, &["produce", "t", "-k", "k"], b"last\n");
+    check(&node, &["consume", "t", "-e", "-c", "1"], "first\n");
+    let all = "first\na\nb\nlast\n";
+    let modes: [(&[&str], &str); 8] = [
+        (&["-e"], all),
+        (&["-e", "--order", "time", "-o", "1"], "a\nb\nlast\n"),
+        (&["-e", "-g", "g"], all),
+        (&["-e", "-g", "exec", "--exec", "cat"], all),
+        (&["-e", "--share", "share"], all),
+        (&["-e", "-o", "1:4"], "a\nb\nlast\n"),
+        (&["-e", "--tail", "1"], "last\n"),
+        (&["--last-per-key"], "last\n"),
+    ];
+    let mut consumers = modes.map(|(flags, _)| {
+        ConsumeProcess::start(&node, &[&["t", "--timeout", "10m"], flags].concat())
+    });
+    for (consumer, (_, expected)) in consumers.iter_mut().zip(modes) {
+        // A group waits for its reader before it waits for anything else.
+        if expected.starts_with("first") {
+            consumer.expect("first\n");
+        }
+        let mut notice = String::new();
+        BufReader::new(consumer.child.stderr.as_mut().unwrap()).read_line(&mut notice).unwrap();
+        assert_eq!(notice, "klog: waiting for an open transaction in t-0\n");
+    }
+
+    let output = klog(&node, &["consume", "t", "-e", "--timeout", "2s"], b"");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"first\n"[..]));
+    assert!(stderr.contains("up to offset 1 of 4 because of an open transaction"), "{stderr}");
+    drop(stdin);
+    assert_eq!(wait_for_exit(producer).0, Some(0));
+    for (mut consumer, (flags, expected)) in consumers.into_iter().zip(modes) {
+        consumer.expect(expected.trim_start_matches("first\n"));
+        let (code, rest, _) = consumer.wait();
+        assert_eq!((code, rest.as_str()), (Some(0), ""), "{flags:?}");
+    }
+}
+
+#[test]
+fn last_commit_repairs_an_earlier_one_that_arrived_late() {
+    let proxy = ProxiedNode::start();
+    let node = &proxy.node;
+    let until_committed = |expected: &str| {
+        let exported = || klog(node, &["group", "export", "g"], b"").stdout;
+        until(expected, TEST_TIMEOUT, || (exported() == expected.as_bytes()).then_some(()));
+    };
+    ok(node, &["produce", "t"], b"1\n");
+    let mut member = ConsumeProcess::start(node, &["t", "-g", "g"]);
+    member.expect("1\n");
+    until_committed("t,0,1\n");
+    let (sender, copies) = std::sync::mpsc::channel();
+    proxy.before(ApiKey::OffsetCommit, move |request, _| sender.send(request.clone()).unwrap());
+    for number in [2, 3] {
+        ok(node, &["produce", "t"], format!("{number}\n").as_bytes());
+        member.expect(&format!("{number}\n"));
+        until_committed(&format!("t,0,{number}\n"));
+    }
+
+    let late = copies.recv().unwrap();
+    let mut connection = std::net::TcpStream::connect(node.address()).unwrap();
+    let len = u32::try_from(late.len()).unwrap();
+    std::io::Write::write_all(&mut connection, &[&len.to_be_bytes()[..], &late].concat()).unwrap();
+    until_committed("t,0,2\n");
+    member.signal(Signal::SIGINT);
+    assert_eq!(member.wait().0, Some(0));
+    check(node, &["group", "export", "g"], "t,0,3\n");
 }

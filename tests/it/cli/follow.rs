@@ -525,8 +525,6 @@ fn member_commits_its_start_offsets_and_each_offset_once() {
         member.expect(&line);
         committed(&format!("t,0,{number}\nt,1,0\n"));
     }
-    member.signal(Signal::SIGINT);
-    assert_eq!(member.wait(), (Some(0), String::new(), String::new()));
     let commits = ok(
         &node,
         &["consume", "__consumer_offsets", "-e", "--grep", "k:\"offset\"", "-f", "%k\\n"],
@@ -538,6 +536,8 @@ fn member_commits_its_start_offsets_and_each_offset_once() {
         1,
         "{commits}"
     );
+    member.signal(Signal::SIGINT);
+    assert_eq!(member.wait(), (Some(0), String::new(), String::new()));
     // Records produced to the idle partition while no member ran are not skipped.
     ok(&node, &["produce", "t", "-p", "1"], b"6\n");
     check(&node, &["consume", "t", "-g", "g", "-o", "end", "-e"], "6\n");

@@ -578,8 +578,8 @@ fn group_past_the_end(count: usize) -> ProxiedNode {
 
 #[test]
 fn signal_stops_a_member_that_is_rechecking_the_end_offset() {
-    // Both the start and the end are stale, as if another member had consumed further since.
-    let proxy = group_past_the_end(2);
+    // The start and the end are stale at both isolation levels, as if another member had consumed further since.
+    let proxy = group_past_the_end(4);
     let ((arrives, arrived), (_ends, ended)) = (mpsc::channel(), mpsc::channel::<()>());
     proxy.before(ApiKey::ListOffsets, move |_, _| _ = (arrives.send(()), ended.recv()));
     let member = ConsumeProcess::start(&proxy.node, &["t", "-g", "g", "-e"]);
@@ -639,8 +639,8 @@ fn failed_lookup_of_the_target_retention_is_retried() {
 
 #[test]
 fn member_exits_when_the_log_regrows_to_its_position() {
-    // The start, the end, and the recheck of the end.
-    let proxy = group_past_the_end(3);
+    // The start and the end at both isolation levels, and the recheck of the end.
+    let proxy = group_past_the_end(5);
     assert_eq!(ConsumeProcess::start(&proxy.node, &["t", "-g", "g", "-e"]).wait().0, Some(0));
 }
 

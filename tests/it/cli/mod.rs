@@ -19,6 +19,7 @@ mod optional_apis;
 mod parallel;
 mod partial_results;
 mod pipelining;
+mod pipes;
 mod produce;
 mod records;
 mod schemas;

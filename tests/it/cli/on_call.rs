@@ -135,16 +135,16 @@ fn redrive_keeps_state_that_is_written_after_its_preview_or_behind_an_open_trans
 }
 
 #[test]
-fn last_per_key_warns_about_an_open_transaction() {
+fn last_per_key_fails_behind_an_open_transaction() {
     let node = Node::start();
     run(&node, "produce t -K=", "a=old\n");
     let (producer, stdin) = open_transaction(&node, "t", "b=open\n");
     run(&node, "produce t -K=", "a=new\n");
-    let output = klog(&node, &["consume", "t", "--last-per-key", "-q"], b"");
+    let output = klog(&node, &["consume", "t", "--last-per-key", "--timeout", "100ms"], b"");
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.stdout, b"old\n");
+    assert_eq!((output.status.code(), output.stdout.len()), (Some(1), 0));
     assert!(
-        stderr.contains("t-0 is read only up to offset 1 of 3 because of an open transaction"),
+        stderr.contains("t-0 is readable only up to offset 1 of 3 because of an open transaction"),
         "{stderr}"
     );
     drop(stdin);

@@ -134,10 +134,10 @@ fn new_partitions_and_transaction_markers_are_drained() {
         "2\n3\n4\n",
     );
     assert_eq!(shell.group("group list")["lag"], 0);
-    shell.run(
-        "klog group config unset g share.auto.offset.reset; klog topic grow t 3; take -c 0",
-        0,
-        "skips existing records",
+    shell.check(
+        "klog group config unset g share.auto.offset.reset >&2; klog topic grow t 3 >&2; echo 5 | \
+         klog produce t -p 2; take -e",
+        "5\n",
     );
 }
 
@@ -154,14 +154,14 @@ fn a_command_gets_the_record_as_data() {
          cat; ls'",
         "DELIVERY_COUNT=1\nHEADER_TRACE_ID=`touch h`\n\
          KEY=$(touch k)\nOFFSET=0\nPARTITION=0\n\
-         TIMESTAMP=7\nTOPIC=t\n$(touch v)",
+         TIMESTAMP=7\nTOPIC=t\n$(touch v)\n",
     );
     shell.check(
         r"printf 'a\0b:x\0y\n%0200000d:%0300000d\nk:%0300000d\n' 0 0 0 | klog produce t -K :",
         "",
     );
     shell.check(
-        "take -c 2 --exec 'echo ${KLOG_RECORD_KEY-unset} $(wc -c)'",
+        "take -c 2 -D '' --exec 'echo ${KLOG_RECORD_KEY-unset} $(wc -c)'",
         "unset 3\nunset 300000\n",
     );
     shell.check("take -e --exec 'echo unread'", "unread\n");
@@ -180,9 +180,42 @@ fn failed_commands_are_retried_up_to_the_delivery_limit() {
         "klog group config set g share.delivery.count.limit=3 >&2; echo x | klog produce t",
         "",
     );
-    assert_eq!(shell.run("take -e --exec 'cat; false'", 1, "failed for 1 record"), "xxx");
+    let failing = "take -e --discard-failed --exec 'cat; false'";
+    assert_eq!(shell.run(failing, 1, "failed for 1 record"), "x\nx\nx\n");
+    shell.check("take -e", "");
     shell.check("klog group config unset g share.delivery.count.limit >&2", "");
     shell.check("klog group config get g share.delivery.count.limit --no-headers | cut -f2", "5\n");
+}
+
+#[test]
+fn an_outage_of_the_command_drops_no_record() {
+    let shell = Shell::with_records(3);
+    let failing = "take --retry-delay 0s --exec 'echo $(cat) $KLOG_RECORD_DELIVERY_COUNT; false'";
+    assert_eq!(shell.run(failing, 1, "does not drop t-0, offset 0"), "1 1\n1 2\n1 3\n1 4\n");
+    assert_eq!(shell.run(&format!("{failing} -e"), 1, "next run starts at t-0 offset 0"), "1 5\n");
+
+    // Without an end, a run keeps the last delivery until the outage is over.
+    shell.run(failing, 1, "does not drop");
+    let recovering = "cat >> seen; [ $(wc -l < seen) -ge 3 ] && kill $PPID";
+    shell.check(&format!("take --retry-delay 0s --exec '{recovering}'; cat seen"), "1\n1\n1\n");
+    for _ in 0..6 {
+        shell.run("take -c 1 --jq 'error(1)'", 1, "--jq failed");
+    }
+    shell.check("take -e", "2\n3\n");
+}
+
+#[test]
+fn a_new_group_reads_only_committed_records() {
+    let shell = Shell::with_records(0);
+    let input =
+        r#"echo '{"value":"x"}'; klog consume t -c 1 --isolation uncommitted >&2; echo bad"#;
+    shell.run(&format!("{{ {input}; }} | klog produce t -J --txn x"), 1, "");
+    shell.check("echo job | klog produce t; take -e", "job\n");
+    shell.check(
+        "klog group config set all share.isolation.level=read_uncommitted >&2; klog consume t \
+         --share all -e",
+        "x\njob\n",
+    );
 }
 
 #[test]
@@ -265,7 +298,8 @@ fn lag_reaches_zero_behind_offsets_without_records() {
     let input = r#"echo '{"value":"x"}'; klog consume t -o 4 -c 1 --isolation uncommitted >&2; echo invalid"#;
     let abort =
         format!("{{ {input}; }} | klog produce t -J --txn x || klog consume t -o 5 -c 1 --control");
-    assert_eq!(lag(&abort), 2);
+    assert_eq!(lag(&abort), 0);
+    assert_eq!(lag("klog group config unset g share.isolation.level"), 2);
     assert_eq!(lag("klog group config set g share.isolation.level=read_committed"), 0);
     assert_eq!(lag("seq 2 | klog produce t"), 2);
     assert_eq!(lag("klog topic trim t -o end -y"), 0);
@@ -277,7 +311,7 @@ fn the_retry_delay_doubles_but_does_not_delay_the_exit() {
     let started = Instant::now();
     assert_eq!(
         shell.run("take -c 3 --retry-delay 500ms --exec 'cat; false'", 1, "failed for 1 record"),
-        "111"
+        "1\n1\n1\n"
     );
     assert!(started.elapsed().as_millis() >= 1500);
     shell.run("take -c 1 --retry-delay 1h --exec false", 1, "failed for 1 record");
@@ -288,7 +322,7 @@ fn the_retry_delay_doubles_but_does_not_delay_the_exit() {
 fn jobs_run_concurrently() {
     let script = "mkfifo pipe; take -e -j 2 --exec 'dd $([ $KLOG_RECORD_OFFSET = 0 ] && echo if \
          || echo of)=pipe'";
-    Shell::with_records(2).check(script, "2");
+    Shell::with_records(2).check(script, "2\n");
 }
 
 #[test]
@@ -353,6 +387,7 @@ fn invalid_flags_fail_before_the_group_is_created() {
         ("-o stored", "where a new group starts"),
         ("--isolation committed", "share.isolation.level"),
         ("-X enable.auto.commit=false", "omit --share"),
+        ("-F <(echo enable.auto.commit=false)", "omit --share"),
         ("-j 2", "requires --exec"),
         ("--exec cat -j 0", "between 1 and"),
         ("--exec ' '", "is empty"),

@@ -67,9 +67,10 @@ fn bounded_member_waits_until_stdout_is_drained() {
     let mut member = member(&node, &["-e", "-X", "auto.commit.interval.ms=50"]);
     member.expect(&lines(1..=2999));
     until_committed(&node, 2999);
-    member.close_stdout();
+    assert_eq!(member.child.try_wait().unwrap(), None);
+    member.expect("3000\n");
     assert_eq!(member.wait().0, Some(0));
-    check(&node, &["group", "export", "g"], "t,0,2999\n");
+    check(&node, &["group", "export", "g"], "t,0,3000\n");
 }
 
 /// All records arrive in one fetch, and processing them takes longer than `max.poll.interval.ms`.

@@ -91,8 +91,8 @@ fn a_group_commits_no_record_that_is_newer_than_its_range() {
 fn an_open_transaction_after_a_marker_is_reported() {
     let node = node_with([1], &["--txn", "import"]);
     let (child, stdin) = open_transaction(&node, "t", "open");
-    let output = klog(&node, &["consume", "t", "-f", "%k ", "-o", &range(0, 5)], b"");
-    assert_eq!(output.stdout, b"h1 ");
+    let output = klog(&node, &["consume", "t", "--timeout", "100ms", "-o", &range(0, 5)], b"");
+    assert_eq!(output.status.code(), Some(1));
     assert!(
         String::from_utf8_lossy(&output.stderr)
             .contains("only up to offset 2 of 4 because of an open transaction"),

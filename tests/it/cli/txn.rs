@@ -33,6 +33,14 @@ fn until_committed(node: &Node, topic: &str, expected: &str) {
     });
 }
 
+/// Checks the records that precede an open transaction.
+#[track_caller]
+fn check_held_back(node: &Node, topic: &str, expected: &str) {
+    let output = klog(node, &["consume", topic, "-e", "--timeout", "2s"], b"");
+    assert_exit(&output, 1, &["because of an open transaction"]);
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+}
+
 fn json(node: &Node, arguments: &[&str], list: &str) -> Vec<Value> {
     let shown: Value = serde_json::from_slice(&ok(node, arguments, b"")).unwrap();
     shown[list].as_array().unwrap().clone()
@@ -201,9 +209,8 @@ fn signal_aborts_the_open_transaction() {
     let node = Node::start();
     ok(&node, &["produce", "signal"], b"before\n");
     let (child, stdin) = open_transaction(&node, "signal", "s");
-    // For a `read_committed` consumer, the end is the last stable offset.
     ok(&node, &["produce", "signal"], b"behind\n");
-    check(&node, &["consume", "signal", "-e"], "before\n");
+    check_held_back(&node, "signal", "before\n");
     let open = json(&node, &["txn", "list", "--state", "Ongoing", "--json"], "transactions");
     assert!(open.iter().any(|transaction| transaction["transactional_id"] == "s"), "{open:?}");
     let described = json(&node, &["txn", "describe", "s", "--json"], "transactions").remove(0);
@@ -460,7 +467,7 @@ fn hanging_transactions_are_found_and_aborted() {
     ok(&node, &["produce", "hangs", "--txn", "h"], b"first\n");
     leave_hanging(&node, "hangs", "h");
     ok(&node, &["produce", "hangs"], b"last\n");
-    check(&node, &["consume", "hangs", "-e"], "first\n");
+    check_held_back(&node, "hangs", "first\n");
     assert_eq!(
         json(&node, &["txn", "hanging", "hangs", "--json"], "hanging"),
         Vec::<Value>::new(),
@@ -601,7 +608,8 @@ fn start_offset_past_an_open_transaction_is_honoured() {
     ok(&node, &["topic", "create", "t"], b"");
     let (child, stdin) = open_transaction(&node, "t", "open");
     ok(&node, &["produce", "t"], b"c\nd\n");
-    check(&node, &["consume", "t", "-g", "g", "-o", "3", "-e"], "");
+    let waiting = ["consume", "t", "-g", "g", "-o", "3", "-e", "--timeout", "2s"];
+    assert_exit(&klog(&node, &waiting, b""), 1, &["because of an open transaction"]);
     drop(stdin);
     assert_eq!(wait_for_exit(child).0, Some(0));
     until_committed(&node, "t", "a\nb\nc\nd\n");
@@ -673,13 +681,14 @@ fn offsets_past_an_open_transaction_resolve_correctly() {
     ok(&node, &["produce", "t", "--timestamp", "2200-01-01"], b"4\n5\n");
     let offsets = ["4", "+4", "@2150-01-01"];
     for from in offsets {
-        check(&node, &["consume", "t", "-g", from, "-o", from, "-e"], "");
+        let waiting = ["consume", "t", "-g", from, "-o", from, "-e", "--timeout", "2s"];
+        assert_exit(&klog(&node, &waiting, b""), 1, &["because of an open transaction"]);
     }
     for range in ["+2:+4", "@2050-01-01:@2150-01-01"] {
         assert_exit(
-            &klog(&node, &["consume", "t", "-o", range, "-e"], b""),
-            0,
-            &["t-0 is read only up to offset 0 of 4 because of an open transaction"],
+            &klog(&node, &["consume", "t", "-o", range, "-e", "--timeout", "100ms"], b""),
+            1,
+            &["t-0 is readable only up to offset 0 of 4 because of an open transaction"],
         );
     }
     drop(stdin);

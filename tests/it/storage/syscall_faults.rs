@@ -232,6 +232,24 @@ fn flush_failure_is_logged_with_partition_and_cause() {
     node.wait_for_log("Input/output error");
 }
 
+#[test]
+fn consumer_commits_nothing_that_it_cannot_sync_to_its_output_file() {
+    let system = FaultySystem::new();
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"first\n");
+    system.inject("fdatasync", Errno::EIO);
+    for flag in ["-g", "--share"] {
+        let group = format!("group{flag}");
+        let arguments = ["consume", "t", flag, &group, "-e"];
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["-b", node.address()]).args(arguments).env("LD_PRELOAD", system.library());
+        command.stdout(fs::File::create(system.0.path().join("output")).unwrap());
+        let output = command.output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        check(&node, &arguments, "first\n");
+    }
+}
+
 /// A power failure could lose the commit decision, and the remaining partitions would be aborted.
 #[test]
 fn transaction_is_not_committed_if_its_decision_failed_to_flush() {

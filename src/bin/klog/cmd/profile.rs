@@ -145,8 +145,8 @@ fn set_command() -> Subcommand {
         .details(
             "The properties in the -F file are copied into the profile. If the file names \
              different brokers, the profile's previous properties are removed. Unsupported \
-             properties in the file are reported and ignored. The file's group.id, \
-             group.instance.id and enable.auto.commit are ignored too, because they belong to \
+             properties in the file are reported and ignored. The file's group.id and \
+             group.instance.id are ignored too, because they belong to \
              another application.\n\n--proxy, --address-map and --password-command are saved as \
              proxy.url, address.map and sasl.password.command.",
         )

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
-use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
+use std::sync::{Condvar, LazyLock, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 
 /// One thread takes all results, and cannot keep up with more threads than this.
@@ -37,23 +37,21 @@ pub fn in_order<S: Send, I: Send, T: Send, B>(
 ) -> ControlFlow<B> {
     let ahead_max = states.len() * ahead_per_thread;
     let (own, others) = states.split_first_mut().expect("the calling thread has a state");
-    let (jobs, queue) = mpsc::channel::<(I, mpsc::Sender<T>)>();
-    let queue = Mutex::new(queue);
-    let next_job = || queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+    let queue = JobQueue::<(I, mpsc::Sender<T>)>::new();
     thread::scope(|scope| {
         // The other threads end when this is dropped, even by a panic.
-        let jobs = jobs;
+        let _closer = CloseOnDrop(&queue);
         for state in others.iter_mut().take(items.len().saturating_sub(1)) {
             let _ = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || {
-                while let Ok((item, result)) = next_job() {
+                while let Some((item, result)) = queue.pop() {
                     let _ = result.send(work(state, item));
                 }
             });
         }
 
-        let mut submitted = items.into_iter().map(move |item| {
+        let mut submitted = items.into_iter().map(|item| {
             let (sender, result) = mpsc::channel();
-            let _ = jobs.send((item, sender));
+            queue.push((item, sender));
             result
         });
         let mut pending: VecDeque<_> = submitted.by_ref().take(ahead_max).collect();
@@ -62,8 +60,7 @@ pub fn in_order<S: Send, I: Send, T: Send, B>(
                 if let Ok(result) = next.try_recv() {
                     break result;
                 }
-                // A thread that holds the lock is about to take the next job.
-                match queue.try_lock().ok().and_then(|queue| queue.try_recv().ok()) {
+                match queue.try_pop() {
                     Some((item, result)) => {
                         let _ = result.send(work(own, item));
                     }
@@ -72,14 +69,59 @@ pub fn in_order<S: Send, I: Send, T: Send, B>(
             };
 
             if let ControlFlow::Break(value) = take(result) {
-                drop(submitted);
-                while next_job().is_ok() {}
                 return ControlFlow::Break(value);
             }
             pending.extend(submitted.next());
         }
         ControlFlow::Continue(())
     })
+}
+
+/// The jobs that no thread has started. A waiting thread does not hold the lock, so the calling
+/// thread can always take a job, and never sleeps while one is queued.
+struct JobQueue<J> {
+    /// `None` once the queue is closed.
+    jobs: Mutex<Option<VecDeque<J>>>,
+    changed: Condvar,
+}
+
+impl<J> JobQueue<J> {
+    fn new() -> JobQueue<J> {
+        JobQueue { jobs: Mutex::new(Some(VecDeque::new())), changed: Condvar::new() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<VecDeque<J>>> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn push(&self, job: J) {
+        if let Some(jobs) = self.lock().as_mut() {
+            jobs.push_back(job);
+        }
+        self.changed.notify_one();
+    }
+
+    fn try_pop(&self) -> Option<J> {
+        self.lock().as_mut()?.pop_front()
+    }
+
+    /// Waits for a job. Returns `None` once the queue is closed.
+    fn pop(&self) -> Option<J> {
+        let is_empty =
+            |jobs: &mut Option<VecDeque<J>>| jobs.as_ref().is_some_and(VecDeque::is_empty);
+        let jobs = self.changed.wait_while(self.lock(), is_empty);
+        jobs.unwrap_or_else(PoisonError::into_inner).as_mut()?.pop_front()
+    }
+}
+
+/// Closes a queue, and discards its jobs.
+struct CloseOnDrop<'a, J>(&'a JobQueue<J>);
+
+impl<J> Drop for CloseOnDrop<'_, J> {
+    fn drop(&mut self) {
+        *self.0.lock() = None;
+        self.0.changed.notify_all();
+    }
 }
 
 #[cfg(test)]

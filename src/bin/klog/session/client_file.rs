@@ -51,13 +51,20 @@ const SYNONYMS: &[&[&str]] = &[
 
 /// Prefixes of the properties that affect security, visibility or durability. An invalid value for
 /// these is an error. Other properties only tune the client, so invalid values are ignored.
-const STRICT_PREFIXES: [&str; 7] =
-    ["acks", BOOTSTRAP_SERVERS, "https.", "isolation.level", "sasl.", "security.", "ssl."];
+const STRICT_PREFIXES: [&str; 8] = [
+    "acks",
+    BOOTSTRAP_SERVERS,
+    "enable.auto.commit",
+    "https.",
+    "isolation.level",
+    "sasl.",
+    "security.",
+    "ssl.",
+];
 
 /// Properties that belong to the program that the file was written for. With its group id, klog
 /// would take records from that group, and with its instance id it would fence that program.
-/// Disabled commits would make klog's own group reread the same records.
-const IGNORED: [&str; 3] = ["group.id", "group.instance.id", "enable.auto.commit"];
+const IGNORED: [&str; 2] = ["group.id", "group.instance.id"];
 
 /// The usable contents of the file.
 #[derive(Debug, Default)]

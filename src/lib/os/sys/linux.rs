@@ -3,9 +3,11 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
-use std::os::fd::{AsFd, AsRawFd as _, RawFd};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::fd::{AsFd, AsRawFd as _, OwnedFd, RawFd};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use nix::libc::{self, TIOCOUTQ, c_int, ioctl, siginfo_t};
@@ -13,7 +15,7 @@ use nix::spawn::PosixSpawnFlags;
 use nix::sys::signal::Signal;
 use nix::sys::socket::Backlog;
 use nix::sys::stat::{major, minor};
-use rustix::event::PollFlags;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::{MemoryUse, ProcessState};
 
@@ -289,6 +291,56 @@ pub fn user_of(pid: i32) -> Option<u32> {
     status_field(pid, "Uid:")?.parse().ok()
 }
 
+/// Returns the parent of a process, unless it is outside this PID namespace.
+pub fn parent_of(pid: i32) -> Option<i32> {
+    status_field(pid, "PPid:")?.parse().ok().filter(|parent| *parent != 0)
+}
+
+/// Returns the status of a process that has exited and need not be our child. `handle` is from
+/// `open_process`. Before Linux 6.15, the status is lost once the parent has reaped the process.
+pub fn exit_status(pid: i32, handle: &OwnedFd) -> Option<ExitStatus> {
+    // Race: the status moves from `stat` to the handle when the parent reaps the process, so `stat`
+    // is read first.
+    let stat = read_lossy(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let is_unreaped = parse_stat(&stat).is_some_and(|(state, _)| state == ProcessState::Gone);
+    // SAFETY: the struct has only integers, for which zero is valid.
+    let mut info: libc::pidfd_info = unsafe { std::mem::zeroed() };
+    let exit_flag = u64::from(libc::PIDFD_INFO_EXIT);
+    info.mask = exit_flag;
+    // SAFETY: the request encodes the size of `info`, which outlives the call. The descriptor is
+    // borrowed, hence open.
+    let done = unsafe { ioctl(handle.as_raw_fd(), libc::PIDFD_GET_INFO, &raw mut info) };
+    if done == 0 && info.mask & exit_flag != 0 {
+        return Some(ExitStatus::from_raw(info.exit_code));
+    }
+    // Field 52, `exit_code`; the state is field 3.
+    let code = stat.rsplit_once(')')?.1.split_whitespace().nth(52 - 3)?.parse().ok()?;
+    is_unreaped.then(|| ExitStatus::from_raw(code))
+}
+
+/// Returns a number that identifies the anonymous pipe behind a descriptor of a process. Returns
+/// `None` for any other file, or if the descriptor is not visible to us.
+pub fn pipe_id(pid: i32, descriptor: RawFd) -> Option<u64> {
+    let target = fs::read_link(format!("/proc/{pid}/fd/{descriptor}")).ok()?;
+    target.to_str()?.strip_prefix("pipe:[")?.strip_suffix(']')?.parse().ok()
+}
+
+/// Returns whether the stdin of a process may still be the pipe with this [`pipe_id`], and have an
+/// open write end.
+pub fn stdin_has_writers(pid: i32, pipe: u64) -> bool {
+    let mut options = File::options();
+    options.read(true).custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY);
+    let stdin = match options.open(format!("/proc/{pid}/fd/0")) {
+        Ok(stdin) => stdin,
+        Err(error) => return error.kind() != io::ErrorKind::NotFound,
+    };
+    let mut polled = [PollFd::new(&stdin, PollFlags::IN)];
+    // After a failure, no event is set.
+    let _ = poll(&mut polled, Some(&Timespec::default()));
+    stdin.metadata().is_ok_and(|stdin| stdin.ino() == pipe)
+        && !polled[0].revents().contains(PollFlags::HUP)
+}
+
 /// Returns the pid that holds the `flock` on a file.
 pub fn lock_holder(path: &Path) -> Option<i32> {
     let inode = fs::metadata(path).ok()?.ino();
@@ -431,6 +483,25 @@ mod tests {
             child.wait().unwrap();
             assert_eq!(counts, BTreeSet::from([std::env::vars_os().count()]));
         }
+    }
+
+    #[cfg(not(feature = "portable"))]
+    #[test]
+    fn reader_of_a_pipe_is_followed_to_its_exit() {
+        let (reader, writer) = io::pipe().unwrap();
+        let mut child =
+            Command::new("sh").args(["-c", "cat; exit 3"]).stdin(reader).spawn().unwrap();
+        let pid = child.id().cast_signed();
+        let own_pid = std::process::id().cast_signed();
+        let handle = super::super::open_process(rustix::process::Pid::from_child(&child)).unwrap();
+        let pipe = pipe_id(own_pid, writer.as_raw_fd()).unwrap();
+        assert_eq!((pipe_id(pid, 0), parent_of(pid)), (Some(pipe), Some(own_pid)));
+        assert!(stdin_has_writers(pid, pipe) && !stdin_has_writers(pid, pipe + 1));
+        assert_eq!(exit_status(pid, &handle), None);
+        drop(writer);
+        super::super::wait_readable(&[handle.as_fd()], None).unwrap();
+        assert_eq!(exit_status(pid, &handle).unwrap().code(), Some(3));
+        child.wait().unwrap();
     }
 
     #[test]

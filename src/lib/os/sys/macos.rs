@@ -4,9 +4,10 @@
 use std::ffi::CStr;
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd, RawFd};
+use std::os::fd::{AsFd, OwnedFd, RawFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::ptr::null_mut;
 
 use nix::fcntl::{FcntlArg, fcntl};
@@ -189,6 +190,23 @@ pub fn user_of(pid: i32) -> Option<u32> {
 }
 
 /// macOS does not record who holds an `flock`.
+/// This and the next three serve only processes with a handle, and macOS has no handles.
+pub fn parent_of(_pid: i32) -> Option<i32> {
+    None
+}
+
+pub fn exit_status(_pid: i32, _handle: &OwnedFd) -> Option<ExitStatus> {
+    None
+}
+
+pub fn pipe_id(_pid: i32, _descriptor: RawFd) -> Option<u64> {
+    None
+}
+
+pub fn stdin_has_writers(_pid: i32, _pipe: u64) -> bool {
+    true
+}
+
 pub fn lock_holder(_: &Path) -> Option<i32> {
     None
 }

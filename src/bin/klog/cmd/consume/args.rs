@@ -69,6 +69,12 @@ pub struct ConsumeArgs {
     /// The limit keeps an outage from draining the topic. 0 means no limit.
     #[arg(long, value_name = "N", hide_short_help = true)]
     pub max_dead_letters: Option<u64>,
+    /// With --share, drop records that keep failing
+    ///
+    /// The broker archives a record at the group's delivery limit. Without this flag or a
+    /// dead-letter topic, klog stops before that.
+    #[arg(long, hide_short_help = true)]
+    pub discard_failed: bool,
     /// With -g, give each command up to N records
     ///
     /// They are from one partition, and each ends with the delimiter. A batch ends near 16 MiB.

@@ -76,10 +76,12 @@ impl Backlog {
         let written = session.watermarks(&ahead)?;
         for (tp, end) in written.end_offsets() {
             if let Some(start) = starts.get(&tp).filter(|start| **start > end) {
-                out.warn(format!(
+                let message = format!(
                     "the backlog in {tp} is unknown: offset {start} of group '{group}' is past \
                      the end of the log at {end}"
-                ));
+                );
+                let hint = "reset the group's offset, or select the other partitions with -p";
+                return Err(Failure::failed("offset_out_of_range", message).hint(hint).into());
             }
         }
 

@@ -41,12 +41,12 @@ pub fn command() -> Subcommand {
              stdout, and klog waits for that before it exits. It commits once per second; change \
              this with -X auto.commit.interval.ms=MS or -X enable.auto.commit=false. The first \
              1000 records go through a pipe one at a time, so '| head -2' commits exactly two. \
-             Later records go in batches sized to the reading program's speed. Data that this \
-             program has buffered counts as read.\n\n\
+             Later records go in batches sized to the reading program's speed. If that program \
+             fails, klog moves the group back to where the run started and exits with 1.\n\n\
              Share groups (--share):\nA record is accepted after it has been read from stdout. -o \
              sets where a new group starts, and -e exits when the group has no records left.\n\n\
-             Commands (--exec):\nCOMMAND runs with /bin/sh and gets the record on its stdin, by \
-             default the value without a newline. The variables KLOG_RECORD_TOPIC, _PARTITION, \
+             Commands (--exec):\nCOMMAND runs with /bin/sh and gets the record on its stdin, as \
+             klog would print it; -D '' omits the newline. The variables KLOG_RECORD_TOPIC, _PARTITION, \
              _OFFSET, _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold the metadata. \
              With --batch, they are KLOG_RECORD_TOPIC, _PARTITION, _FIRST_OFFSET, _LAST_OFFSET, \
              _COUNT and _DELIVERY_COUNT. Exit status 126 or 127 ends the run.\n\n\
@@ -56,8 +56,9 @@ pub fn command() -> Subcommand {
              failing is tried record by record. A rebalance or a signal waits for running \
              commands, within max.poll.interval.ms. A command that outlives its partition is \
              killed.\n\n\
-             With --share, records have no order. A failed record is retried until it reaches the \
-             group's delivery limit (5 by default).\n\n\
+             With --share, records have no order. A failed record is retried up to the group's \
+             delivery limit (5 by default). Unless the group has a dead-letter topic, klog exits \
+             with 1 before the last delivery.\n\n\
              Output format (-f), as in kcat:\n\
              %t      topic\n%p      partition\n\
              %o      offset\n%k      key\n%v, %s  value\n\

@@ -3,11 +3,12 @@
 //! - The committed offset is the one after the last record read from stdout. Before the first
 //!   record, it is the start offset, so the next member also resumes there in partitions that had
 //!   no records.
-//! - An unchanged offset is not committed again.
+//! - A periodic commit leaves out unchanged offsets. The last commit of a partition repeats its
+//!   offset, because an earlier request that timed out may have arrived late and overwritten it.
 //! - A retriable error is not a failure, because the next commit repeats the offsets. Consumption
 //!   does not wait for an unavailable coordinator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
@@ -29,6 +30,8 @@ pub struct Committer {
     last_commit: Instant,
     /// The offsets that the group is known to have, from successful commits and from OffsetFetch.
     committed: Positions,
+    /// The partitions for which this member has sent a commit.
+    sent: BTreeSet<TopicPartition>,
     /// A commit that runs in the background.
     in_flight: Option<InFlightCommit>,
     /// Whether a commit failed because the group removed this member, and that is not yet reported.
@@ -62,10 +65,15 @@ impl Committer {
             interval,
             last_commit: Instant::now(),
             committed: Positions::new(),
+            sent: BTreeSet::new(),
             in_flight: None,
             was_evicted: false,
             out,
         }
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.interval.is_some()
     }
 
     pub fn is_due(&self) -> bool {
@@ -100,8 +108,10 @@ impl Committer {
         {
             self.handle_response(offsets, response)?;
         }
-        let changed = self.changed(consumer, positions);
+        let mut changed = self.committable(consumer, positions);
+        changed.retain(|tp, offset| self.committed.get(tp) != Some(offset));
         if !changed.is_empty() {
+            self.mark_sent(&changed);
             let (sender, response) = oneshot::channel();
             let commit = consumer.commit_each(&to_commit(consumer, &changed));
             let send_response = async move {
@@ -113,7 +123,8 @@ impl Committer {
         Ok(())
     }
 
-    /// Commits and waits for the response. Returns the retriable error, if there was one.
+    /// Commits before a rebalance or the exit, and waits for the response. Returns the retriable
+    /// error, if there was one.
     pub async fn commit_and_wait(
         &mut self,
         consumer: &Consumer,
@@ -129,15 +140,22 @@ impl Committer {
             // for the task again.
             self.in_flight = None;
         }
-        let changed = self.changed(consumer, positions);
-        let response = consumer.commit_each(&to_commit(consumer, &changed)).await;
-        self.handle_response(changed, response)
+        let mut offsets = self.committable(consumer, positions);
+        offsets
+            .retain(|tp, offset| self.sent.contains(tp) || self.committed.get(tp) != Some(offset));
+        self.mark_sent(&offsets);
+        let response = consumer.commit_each(&to_commit(consumer, &offsets)).await;
+        self.handle_response(offsets, response)
     }
 
     /// Returns whether commits are enabled and one of `positions` is not committed.
     pub fn has_uncommitted(&self, positions: &Positions) -> bool {
-        self.interval.is_some()
-            && positions.iter().any(|(tp, offset)| self.committed.get(tp) != Some(offset))
+        self.is_enabled() && positions.iter().any(|(tp, offset)| !self.is_committed(tp, *offset))
+    }
+
+    /// Returns whether the group is known to have this offset.
+    pub fn is_committed(&self, tp: &TopicPartition, offset: Offset) -> bool {
+        self.committed.get(tp) == Some(&offset)
     }
 
     /// Returns and clears whether a commit showed that the group removed this member. A member that
@@ -146,15 +164,24 @@ impl Committer {
         std::mem::take(&mut self.was_evicted)
     }
 
-    /// Returns the positions in assigned partitions that differ from the committed offsets.
-    fn changed(&self, consumer: &Consumer, mut positions: Positions) -> Positions {
+    /// Returns the positions in assigned partitions.
+    fn committable(&self, consumer: &Consumer, mut positions: Positions) -> Positions {
         if self.interval.is_none() {
             return Positions::new();
         }
         let assigned = consumer.assignment();
+        positions.retain(|tp, _| assigned.contains(tp));
         positions
-            .retain(|tp, offset| assigned.contains(tp) && self.committed.get(tp) != Some(offset));
-        positions
+    }
+
+    /// Until a commit is confirmed, the group may have either the old offset or the new one.
+    fn mark_sent(&mut self, offsets: &Positions) {
+        for (tp, offset) in offsets {
+            self.sent.insert(tp.clone());
+            if !self.is_committed(tp, *offset) {
+                self.committed.remove(tp);
+            }
+        }
     }
 
     fn handle_response(

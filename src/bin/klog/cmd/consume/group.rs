@@ -12,7 +12,9 @@ use regex::Regex;
 
 use super::options::Options;
 use super::plan::Plan;
+use super::processed::{Processed, RunEnd, wait_for_reader};
 use super::reader::Reader;
+use super::replay::{READER_FAILED, list_offsets, not_moved_back};
 use super::timeouts::{NOTICE_AFTER, POLL_TIMEOUT};
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
@@ -227,17 +229,69 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Commits the final offsets, and retries retriable errors for a short time.
-    pub(super) async fn commit_final(&mut self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + LAST_COMMIT_MAX;
+    /// Waits for the reader of stdout, and commits what it has processed. Fails if the reader has.
+    pub(super) async fn commit_processed(&mut self, end: RunEnd) -> anyhow::Result<()> {
+        if !self.committer.is_enabled() {
+            return Ok(());
+        }
         // Check this before taking the positions. A record that is read in between then causes a
         // needless warning instead of a missing one.
-        if self.in_group && self.stdout.has_unread() {
+        if self.stdout.has_unread() {
             self.out
                 .warn("records not yet read from stdout are not committed and will be redelivered");
         }
+        let keep_alive = || self.consumer.keep_alive();
+        let processed = wait_for_reader(&mut self.stdout, end, &self.shutdown, &keep_alive).await;
+        let (reason, undone) = match &processed {
+            Processed::AllRead => return self.commit_final().await,
+            Processed::BeforeLastRead => (
+                "the reader of stdout exited early, and may have dropped records that it had read",
+                self.stdout.undo_last_read(),
+            ),
+            Processed::Nothing(reason) => (reason.as_str(), self.stdout.undo_all()),
+        };
 
-        let positions = self.positions();
+        let committed = self.commit_final().await;
+        let positions = self.stdout.positions();
+        let (moved, stuck): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            undone.into_iter().partition(|(tp, _)| {
+                positions.get(tp).is_some_and(|offset| self.committer.is_committed(tp, *offset))
+            });
+        let mut message = reason.to_owned();
+        if !moved.is_empty() {
+            message += &format!("; the next run starts at {}", list_offsets(&moved));
+        }
+        if !stuck.is_empty() {
+            self.out.warn(message);
+            let cause = match committed {
+                Ok(()) => "this member no longer has those partitions".to_owned(),
+                Err(error) => format!("{error:#}"),
+            };
+            return Err(not_moved_back(&stuck, &cause).into());
+        }
+        if processed == Processed::BeforeLastRead {
+            self.out.warn(message);
+            return committed;
+        }
+        let hint = "to commit each record once it is processed, use --exec COMMAND";
+        Err(Failure::failed(READER_FAILED, message).hint(hint).into())
+    }
+
+    /// Commits the final offsets, and retries retriable errors for a short time.
+    async fn commit_final(&mut self) -> anyhow::Result<()> {
+        let deadline = Instant::now() + LAST_COMMIT_MAX;
+        let positions = self.positions()?;
+        if !self.committer.has_uncommitted(&positions) {
+            // This only repeats confirmed offsets, so an unavailable coordinator is no failure.
+            let commit = self.committer.commit_and_wait(&self.consumer, positions);
+            if let Ok(Err(error)) = tokio::time::timeout(LAST_COMMIT_MAX, commit).await {
+                self.out.debug(format!("cannot repeat the last offset commit: {error}"));
+            }
+            if self.committer.take_evicted() {
+                self.warn_evicted();
+            }
+            return Ok(());
+        }
         while let Some(error) =
             self.committer.commit_and_wait(&self.consumer, positions.clone()).await?
         {

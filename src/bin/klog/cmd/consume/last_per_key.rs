@@ -129,6 +129,26 @@ impl Partition {
     }
 }
 
+/// Fails if a key is in several partitions. Offsets order the records only within a partition, so
+/// its last record is unknown.
+fn check_shared_keys(partitions: &[Partition]) -> Result<(), Failure> {
+    for partitions in partitions.chunk_by(|a, b| a.tp.topic == b.tp.topic) {
+        let maps: Vec<&KeyOffsets> = partitions.iter().map(|partition| &partition.keys).collect();
+        let count = KeyOffsets::count_shared(&maps);
+        if count > 0 {
+            let message = format!(
+                "topic '{}' has {} in several partitions, so its current values are unknown; the \
+                 topic has gained partitions, or its producers partition differently",
+                partitions[0].tp.topic,
+                count_of(count as u64, "key")
+            );
+            let hint = "-p N prints the last records of one partition, which may be stale";
+            return Err(Failure::failed("ambiguous_keys", message).hint(hint));
+        }
+    }
+    Ok(())
+}
+
 impl Reader<'_> {
     pub(super) async fn last_per_key(
         &mut self,
@@ -151,7 +171,7 @@ impl Reader<'_> {
 
         let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
         let _ = self.run_pass(Pass::Select, &mut partitions, plan, options).await?;
-        self.warn_shared_keys(&partitions);
+        check_shared_keys(&partitions)?;
 
         for partition in &mut partitions {
             partition.start_printing();
@@ -165,10 +185,12 @@ impl Reader<'_> {
             partition.pass_before(partition.end);
             if !partition.vanished.is_empty() {
                 let count = count_of(partition.vanished.len() as u64, "record");
-                self.out.warn(format!(
+                let message = format!(
                     "{}: compaction or retention removed {count} of the result during the run",
                     partition.tp
-                ));
+                );
+                self.out.error(&Failure::failed("source_cut", message));
+                self.failed = true;
             }
         }
 
@@ -177,25 +199,6 @@ impl Reader<'_> {
             self.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
         }
         Ok(self.outcome())
-    }
-
-    /// Offsets order the records only within a partition, so the last record of a key that is in
-    /// several is unknown.
-    fn warn_shared_keys(&self, partitions: &[Partition]) {
-        for partitions in partitions.chunk_by(|a, b| a.tp.topic == b.tp.topic) {
-            let maps: Vec<&KeyOffsets> =
-                partitions.iter().map(|partition| &partition.keys).collect();
-            let count = KeyOffsets::count_shared(&maps);
-            if count > 0 {
-                self.out.warn(format!(
-                    "topic '{}' has {} in several partitions, so stale or deleted values may be \
-                     printed; the topic has gained partitions, or its producers partition \
-                     differently",
-                    partitions[0].tp.topic,
-                    count_of(count as u64, "key")
-                ));
-            }
-        }
     }
 
     /// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.

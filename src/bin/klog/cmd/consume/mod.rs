@@ -5,6 +5,7 @@
 //!
 //! `reader.rs` has the state of a run without `--share`. `poll.rs`, `tail.rs`, `last_per_key.rs`
 //! and `exec/member.rs` are the four loops that drive it, and `run.rs` chooses among them.
+//! `processed.rs` decides at the end whether a group must move back because its reader failed.
 
 mod args;
 mod backlog;
@@ -22,10 +23,13 @@ mod merge;
 mod options;
 mod owned_record;
 mod parallel;
+mod pipeline;
 mod plan;
 mod poll;
 mod printer;
+mod processed;
 mod reader;
+mod replay;
 mod run;
 #[cfg(test)]
 mod sample;
@@ -36,6 +40,7 @@ mod stdout;
 mod subscription;
 mod tail;
 mod timeouts;
+mod transactions;
 mod watch;
 
 pub use command::command;

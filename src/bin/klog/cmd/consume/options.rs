@@ -23,6 +23,7 @@ use crate::args::{patterns, unique};
 use crate::context::Context;
 use crate::error::Failure;
 
+pub const AUTO_COMMIT: &str = "enable.auto.commit";
 /// `--tail` buffers its records in memory, so it needs a limit.
 const TAIL_MAX: usize = 1_000_000;
 

@@ -3,6 +3,9 @@
 //! End offsets are resolved once, before the first record is fetched. Consumption therefore
 //! finishes while producers continue, and also if the range ends in a transaction marker or a
 //! compacted gap.
+//!
+//! The ends include the records that an open transaction holds back. A read to the end of the log
+//! waits for them when it gets there. Any other range waits first, because it must search the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,6 +20,7 @@ use klog::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition, W
 use super::backlog::Backlog;
 use super::options::Options;
 use super::selection::{partitions, start_offset};
+use super::transactions::{self, HeldBack};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -36,6 +40,8 @@ pub struct Plan {
     assigned_topic_ids: BTreeMap<TopicName, TopicId>,
     /// Whether the end offsets may lie past the log end, so that the consumer waits for them.
     awaits_ends: bool,
+    /// The offsets before the ends that open transactions held back at the start.
+    held_back: HeldBack,
     /// The partitions that are being consumed.
     open: BTreeSet<TopicPartition>,
     /// The partitions that were consumed to their end.
@@ -64,14 +70,28 @@ impl Plan {
         backlog: Option<&Backlog>,
         out: Output,
     ) -> anyhow::Result<Plan> {
+        let plan = Plan::resolve(session, options, topics, backlog, out)?;
+        if plan.held_back.is_empty() || reads_to_log_end(options) || options.count == Some(0) {
+            return Ok(plan);
+        }
+        transactions::wait(session, plan.held_back, options.timeout)?;
+        // Any transaction that is open now began after the start.
+        let plan = Plan::resolve(session, options, topics, backlog, out)?;
+        Ok(Plan { held_back: HeldBack::new(), ..plan })
+    }
+
+    fn resolve(
+        session: &Session,
+        options: &Options,
+        topics: &[TopicName],
+        backlog: Option<&Backlog>,
+        out: Output,
+    ) -> anyhow::Result<Plan> {
         let tps = partitions(session, options, topics)?;
         let in_group = options.group.is_some();
         let config = &session.client.config().consumer;
         let from = start_offset(options.range, config.offset_reset, in_group);
         let to = options.range.to;
-        // Records behind an open transaction would be missing from a fixed range, and would leave
-        // stale values in a table.
-        let warns_if_cut_short = options.last_per_key || options.range.to.is_some_and(is_fixed);
 
         let needs_watermarks = to.is_some()
             || matches!(
@@ -80,18 +100,24 @@ impl Plan {
             );
         let mut unresolved = BTreeMap::new();
         let mut log_ends = Watermarks::default();
+        let mut held_back = HeldBack::new();
         let mut ends = None;
         if needs_watermarks {
             let mut fetched;
-            if config.isolation == Isolation::ReadCommitted
-                && (is_fixed(from) || warns_if_cut_short)
-            {
+            if config.isolation == Isolation::ReadCommitted && (is_fixed(from) || to.is_some()) {
                 // Fetch the high watermarks first, so that they exceed the last stable offsets only
                 // by open transactions. The second request skips leaders that did not respond.
                 log_ends = session.watermarks(&tps)?;
                 let responding: Vec<_> = log_ends.partitions().cloned().collect();
                 fetched = session.watermarks_at(&responding, config.isolation)?;
-                fetched.failed.append(&mut log_ends.failed);
+                if reads_to_log_end(options) {
+                    held_back = transactions::held_back(&fetched, log_ends.end_offsets());
+                }
+                if held_back.is_empty() {
+                    fetched.failed.append(&mut log_ends.failed);
+                } else {
+                    fetched = std::mem::take(&mut log_ends);
+                }
             } else {
                 fetched = session.watermarks_at(&tps, config.isolation)?;
             }
@@ -122,6 +148,7 @@ impl Plan {
             in_group,
             default_start: Some(default_start(from)),
             unresolved,
+            held_back,
             ..Plan::default()
         };
         plan.set_starts(&tps, from, ends.as_ref(), &log_ends);
@@ -133,8 +160,8 @@ impl Plan {
             }
             if let Some(to) = options.range.to {
                 plan.resolve_ends(session, options, from..to, &ends, backlog, out)?;
-                if warns_if_cut_short && !plan.awaits_ends && ends.holds_back(&log_ends) {
-                    plan.warn_cut_short(session, to, &ends, &log_ends, out)?;
+                if !plan.awaits_ends && ends.holds_back(&log_ends) {
+                    plan.held_back = plan.find_held_back(session, to, &ends, &log_ends)?;
                 }
             }
         }
@@ -166,16 +193,15 @@ impl Plan {
         }
     }
 
-    /// Warns about ranges that an open transaction cuts short. `ends` has the last stable offsets,
+    /// Finds the ranges that an open transaction cuts short. `ends` has the last stable offsets,
     /// and `log_ends` the high watermarks.
-    fn warn_cut_short(
+    fn find_held_back(
         &self,
         session: &Session,
         to: OffsetExpr,
         ends: &Watermarks,
         log_ends: &Watermarks,
-        out: Output,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<HeldBack> {
         let resolved = session.resolve_offsets(to, log_ends)?;
         let wanted =
             resolved.into_iter().zip(log_ends.end_offsets()).map(|((tp, at), (_, last))| {
@@ -185,8 +211,7 @@ impl Plan {
                     && ends.of(&tp).is_some_and(|(_, end)| at < end && self.end(&tp) == Some(end));
                 (tp, if is_cut_short { last } else { at })
             });
-        ends.warn_open_transactions(wanted, "read", &out);
-        Ok(())
+        Ok(transactions::held_back(ends, wanted))
     }
 
     /// Returns a plan that starts at `ends` and has no end.
@@ -297,10 +322,17 @@ impl Plan {
         self.to.as_ref().map(|to| to.get(tp).copied().unwrap_or_default())
     }
 
-    /// Returns the end offsets of the open partitions, unless they may lie past the log end.
+    /// Returns the end offsets of the open partitions, unless they may lie past the log end or the
+    /// last stable offset.
     pub fn existing_ends(&self) -> impl Iterator<Item = (&TopicPartition, Offset)> {
         let open = if self.awaits_ends { None } else { Some(&self.open) };
-        open.into_iter().flatten().filter_map(|tp| Some((tp, self.end(tp)?)))
+        let stable = open.into_iter().flatten().filter(|tp| !self.held_back.contains_key(*tp));
+        stable.filter_map(|tp| Some((tp, self.end(tp)?)))
+    }
+
+    /// Returns the offsets that open transactions held back at the start, in the open partitions.
+    pub fn held_back(&self) -> impl Iterator<Item = (&TopicPartition, &Range<Offset>)> {
+        self.held_back.iter().filter(|(tp, _)| self.open.contains(*tp))
     }
 
     /// Lowers the end offsets of logs that were truncated.
@@ -445,6 +477,11 @@ pub fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
     let next = fetched.next_offset();
     // After a truncation, `next` precedes the fetch offset.
     end.map_or(next, |end| end.max(fetched.from_offset()).min(next))
+}
+
+/// Returns whether the run prints records as they arrive, up to the end of the log.
+fn reads_to_log_end(options: &Options) -> bool {
+    options.range.to == Some(OffsetExpr::End) && !options.last_per_key
 }
 
 /// Returns whether `expr` is independent of the end that the consumer sees. Such an offset may lie

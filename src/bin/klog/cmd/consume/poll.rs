@@ -13,9 +13,12 @@ use super::group;
 use super::merge::Merge;
 use super::options::Options;
 use super::plan::Plan;
+use super::processed::RunEnd;
 use super::reader::{Interrupted, Outcome, Reader};
+use super::replay::{NOT_MOVED_BACK, READER_FAILED};
 use super::stdout::FlushUntil;
 use super::timeouts::{NOTICE_AFTER, POLL_TIMEOUT};
+use super::transactions;
 use crate::error::{self, Failure};
 use crate::output::report::count_of;
 use crate::output::{self, Unit};
@@ -119,6 +122,9 @@ impl Reader<'_> {
             let has_buffered =
                 || !plan.has_end() && self.merge.as_ref().is_some_and(Merge::has_records);
             let has_timed_out = waits.has_timed_out(options);
+            if is_idle && !count_reached {
+                self.check_transaction_wait(options, plan, &waits)?;
+            }
             if has_timed_out && !count_reached && !plan.is_done() && !has_buffered() {
                 count_reached = self.emit_merged(options.count, plan, true)?;
                 return if count_reached {
@@ -218,6 +224,24 @@ impl Reader<'_> {
                     "waiting for a partition assignment: {}",
                     reason.as_deref().unwrap_or(SLOW_REBALANCE_HINT)
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Explains a wait for an open transaction, and fails once it has lasted too long.
+    pub(super) fn check_transaction_wait(
+        &self,
+        options: &Options,
+        plan: &Plan,
+        waits: &WaitState,
+    ) -> Result<(), Failure> {
+        for (tp, held) in plan.held_back() {
+            let stable_end = self.consumer.cached_end_offset(tp).unwrap_or(held.start);
+            if stable_end < held.end && self.consumer.position(tp) >= Some(stable_end) {
+                let waited = waits.last_record.elapsed();
+                let offsets = stable_end..held.end;
+                return transactions::check_wait(tp, &offsets, waited, options.timeout, self.out);
             }
         }
         Ok(())
@@ -326,7 +350,7 @@ impl Reader<'_> {
         plan: &mut Plan,
     ) -> anyhow::Result<()> {
         self.flush_stdout(FlushUntil::Read)?;
-        let positions = self.positions();
+        let positions = self.positions()?;
         let result = self
             .shutdown
             .clone()
@@ -395,8 +419,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Returns the result after `--timeout`. Follow mode succeeds. A run with `-c` or an end fails,
-    /// because its output is incomplete.
+    /// Returns the result after `--timeout`. Follow mode succeeds if it has caught up. A run with
+    /// `-c` or an end fails, because its output is incomplete.
     pub(super) fn timed_out(
         &self,
         options: &Options,
@@ -434,21 +458,23 @@ impl Reader<'_> {
                 let is_stalled = options
                     .timeout
                     .is_some_and(|timeout| waits.last_fetch.elapsed() >= timeout / 2);
-                if let Some(tp) = self.consumer.assignment().iter().find(has_more)
-                    && is_stalled
-                {
-                    self.out.warn(format!(
-                        "{tp} has more records, but fetching them timed out (--timeout)"
-                    ));
+                match self.consumer.assignment().iter().find(has_more) {
+                    Some(tp) if is_stalled => {
+                        format!("{tp} has more records, but fetching them timed out (--timeout)")
+                    }
+                    Some(_) | None => return Ok(self.outcome()),
                 }
-                return Ok(self.outcome());
             }
         };
         Err(Failure::failed("timeout", message).into())
     }
 
-    /// Flushes stdout, commits what was read and leaves the group, whatever the outcome.
-    pub async fn close(mut self, outcome: anyhow::Result<Outcome>) -> anyhow::Result<Outcome> {
+    /// Flushes stdout, commits what was processed and leaves the group, whatever the outcome.
+    pub async fn close(
+        mut self,
+        outcome: anyhow::Result<Outcome>,
+        is_bounded: bool,
+    ) -> anyhow::Result<Outcome> {
         self.search.clear();
         let drained = match self.flush_stdout(FlushUntil::Read) {
             Err(error) if error.is::<Interrupted>() => Ok(()),
@@ -456,7 +482,8 @@ impl Reader<'_> {
         };
         let closed = self.stdout.close().map_err(anyhow::Error::from);
         let flushed = drained.and(closed);
-        let committed = self.commit_final().await;
+        let end = RunEnd::new(is_bounded, outcome.is_ok() && flushed.is_ok());
+        let committed = self.commit_processed(end).await;
         self.out.debug(count_of(self.records_count(), "record"));
         let left = self.consumer.close().await;
 
@@ -477,7 +504,16 @@ impl Reader<'_> {
                 committed.and(Ok(Outcome::PartlyFailed))
             }
             Err(error) if error::is_broken_pipe(&error) => committed.and(Err(error)),
-            Err(error) => Err(error),
+            Err(error) => {
+                // The user must still learn where the group is.
+                if let Err(second) = committed
+                    && let Some(failure) = second.downcast_ref::<Failure>()
+                    && [READER_FAILED, NOT_MOVED_BACK].contains(&failure.code)
+                {
+                    self.out.error(failure);
+                }
+                Err(error)
+            }
             Ok(outcome) => committed.map(|()| outcome),
         }
     }

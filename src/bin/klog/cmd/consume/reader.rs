@@ -1,6 +1,7 @@
 //! The state of a run without `--share`, and the operations that all of its loops need.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::time::Instant;
 
 use klog::client::{ClientError, Consumer, ErrorCode};
@@ -123,22 +124,26 @@ impl Reader<'_> {
     }
 
     /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
-    /// stdout or finished by `--exec`.
-    pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
+    /// stdout or finished by `--exec`. Fails if stdout is a file that cannot be synced.
+    pub fn positions(&mut self) -> io::Result<BTreeMap<TopicPartition, Offset>> {
         for tp in &self.owned {
             if let Some(at) = self.consumer.position(tp) {
                 self.stdout.set_start(tp, at);
             }
         }
-        self.stdout.positions()
+        let positions = self.stdout.positions();
+        if self.committer.is_enabled() {
+            self.stdout.sync()?;
+        }
+        Ok(positions)
     }
 
-    pub fn commit_if_due(&mut self) -> Result<(), ClientError> {
+    pub fn commit_if_due(&mut self) -> anyhow::Result<()> {
         if !self.committer.is_due() {
             return Ok(());
         }
-        let positions = self.positions();
-        self.committer.commit_in_background(&self.consumer, positions)
+        let positions = self.positions()?;
+        Ok(self.committer.commit_in_background(&self.consumer, positions)?)
     }
 
     /// Drops all state about the position in `tp`.
@@ -154,8 +159,10 @@ impl Reader<'_> {
         }
     }
 
+    /// Reports that these partitions start again, and discards the offsets of their old topic.
     pub fn report_recreated<'a>(&mut self, partitions: impl Iterator<Item = &'a TopicPartition>) {
         for tp in partitions {
+            self.stdout.rewind(tp, Offset::ZERO);
             let id = self.consumer.topic_id(tp);
             let reported = self.reported_topic_ids.insert(tp.topic.clone(), id);
             if reported != Some(id) {

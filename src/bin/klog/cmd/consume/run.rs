@@ -14,7 +14,7 @@ use super::exec::options::ExecOptions;
 use super::exec::processor::Processor;
 use super::exec::{member, runner};
 use super::merge::Merge;
-use super::options::Options;
+use super::options::{AUTO_COMMIT, Options};
 use super::plan::Plan;
 use super::printer::Printer;
 use super::reader::{Interrupted, Outcome, Reader, report_partition_error};
@@ -30,11 +30,8 @@ use crate::process::signals::Shutdown;
 use crate::session::{self, CommandProperties, Session};
 
 /// Default client properties: commit every second, and find new partitions quickly.
-const DEFAULTS: &[(&str, &str)] = &[
-    ("enable.auto.commit", "true"),
-    ("auto.commit.interval.ms", "1000"),
-    ("metadata.max.age.ms", "5000"),
-];
+const DEFAULTS: &[(&str, &str)] =
+    &[(AUTO_COMMIT, "true"), ("auto.commit.interval.ms", "1000"), ("metadata.max.age.ms", "5000")];
 /// Fetch records as soon as there are any.
 const FETCH_MIN_BYTES: (&str, &str) = ("fetch.min.bytes", "1");
 
@@ -131,7 +128,7 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         Err(error) if is_interrupted(&error) => reader.interrupted(is_bounded),
         outcome => outcome,
     };
-    match session.block_on(reader.close(outcome))? {
+    match session.block_on(reader.close(outcome, is_bounded))? {
         Outcome::PartlyFailed => Err(SilentExit(FAILED).into()),
         Outcome::Done => Ok(()),
     }
@@ -159,6 +156,13 @@ fn connect(options: &Options, writes_dead_letters: bool, ctx: &Context) -> anyho
         return Err(Failure::usage("cannot join a group through the group.id property")
             .hint("use -g GROUP")
             .into());
+    }
+    let is_stored = ctx.connection.property(AUTO_COMMIT).is_none();
+    if options.group.is_some() && !config.client.consumer.auto_commit && is_stored {
+        ctx.out.info(format!(
+            "{AUTO_COMMIT} is false in the -F file or the profile, so no offsets are committed; \
+             override it with -X {AUTO_COMMIT}=true"
+        ));
     }
     Session::open_parallel(config)
 }

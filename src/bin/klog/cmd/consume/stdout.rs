@@ -18,19 +18,24 @@
 //!
 //! macOS cannot measure sockets and named pipes. A record then counts as read only once more than a
 //! full pipe was written after it.
+//!
+//! A reader can fail on what it has read, so each advance of an offset can be undone. A file is
+//! synced before its records are committed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use klog::os::sys;
+use klog::os::{is_unsupported, sync_folder, sys};
 use klog::types::{CollectMap as _, Offset, TopicPartition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
+use super::pipeline::Pipeline;
 use crate::output::{is_peer_closed, stdout_error};
 
 /// The largest step. The buffer is always flushed at this size.
@@ -67,18 +72,24 @@ struct Boundary {
 enum FileKind {
     Pipe,
     Socket,
-    /// A file or a terminal. Written data counts as read.
+    /// Written data counts as read, here and in `Other`.
+    Regular,
+    /// A terminal or another device.
     Other,
 }
 
 impl FileKind {
+    fn has_reader(self) -> bool {
+        matches!(self, FileKind::Pipe | FileKind::Socket)
+    }
+
     /// Returns the number of unread bytes, or `None` if the system cannot tell. For a socket, only
     /// zero or non-zero is meaningful.
     fn unread(self, file: &File) -> Option<u64> {
         match self {
             FileKind::Pipe => sys::unread_pipe_bytes(file),
             FileKind::Socket => sys::unsent_bytes(file).ok(),
-            FileKind::Other => Some(0),
+            FileKind::Regular | FileKind::Other => Some(0),
         }
     }
 }
@@ -98,6 +109,17 @@ pub enum FlushProgress {
     Complete,
     Partial,
     Stalled,
+}
+
+/// What a regular file needs before the next commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SyncState {
+    /// The file's directory entry may be new.
+    Never,
+    Clean,
+    Dirty,
+    /// The contents of the disk are unknown, so a sync is not retried.
+    Failed,
 }
 
 /// Buffered stdout that knows the offset of the last record read from the pipe.
@@ -120,6 +142,12 @@ pub struct TrackedStdout {
     /// How many of those are known to be read. Other processes may write to the same pipe, so it
     /// can hold more than the difference.
     read_len: u64,
+    /// The total bytes written when the pipe was last seen empty.
+    drained_len: u64,
+    /// The reader has come back for more after these bytes, so they precede its last read.
+    before_last_read_len: u64,
+    /// Where the records end that go through the pipe one at a time.
+    single_steps_len: u64,
     records: u64,
     /// True only in a group.
     tracks_offsets: bool,
@@ -128,6 +156,13 @@ pub struct TrackedStdout {
     partitions: BTreeMap<TopicPartition, usize>,
     /// The offset after the last record that is known to be read, by partition index.
     read_offsets: BTreeMap<usize, Offset>,
+    /// What the last read may have changed in `read_offsets`: the `read_len` at each change, and the
+    /// offset before it.
+    undo_log: VecDeque<Boundary>,
+    /// The lowest offset of each partition that has left `undo_log`.
+    first_offsets: BTreeMap<usize, Offset>,
+    pipeline: Pipeline,
+    sync_state: SyncState,
 }
 
 impl TrackedStdout {
@@ -136,6 +171,7 @@ impl TrackedStdout {
         let kind = match file.metadata()?.file_type() {
             file_type if file_type.is_fifo() => FileKind::Pipe,
             file_type if file_type.is_socket() => FileKind::Socket,
+            file_type if file_type.is_file() => FileKind::Regular,
             _ => FileKind::Other,
         };
         Ok(TrackedStdout::new(file, kind, tracks_offsets, FileKind::unread))
@@ -155,19 +191,26 @@ impl TrackedStdout {
             is_measurable,
             buffer: Vec::with_capacity(FLUSH_BYTES * 2),
             buffer_written: 0,
-            step_bytes: if tracks_offsets && is_measurable && kind != FileKind::Other {
+            step_bytes: if tracks_offsets && is_measurable && kind.has_reader() {
                 1
             } else {
                 FLUSH_BYTES
             },
-            has_nowait: kind != FileKind::Other,
+            has_nowait: kind.has_reader(),
             written: 0,
             read_len: 0,
+            drained_len: 0,
+            before_last_read_len: 0,
+            single_steps_len: 0,
             records: 0,
             tracks_offsets,
             boundaries: VecDeque::new(),
             partitions: BTreeMap::new(),
             read_offsets: BTreeMap::new(),
+            undo_log: VecDeque::new(),
+            first_offsets: BTreeMap::new(),
+            pipeline: Pipeline::default(),
+            sync_state: SyncState::Never,
         }
     }
 
@@ -209,6 +252,9 @@ impl TrackedStdout {
         self.records += 1;
         if self.tracks_offsets {
             self.add_boundary(tp, next);
+            if self.is_measurable && self.records <= SINGLE_STEP_RECORDS {
+                self.single_steps_len = self.total_len();
+            }
         }
         self.buffer.len() >= self.step_bytes
     }
@@ -224,7 +270,7 @@ impl TrackedStdout {
     /// Boundaries of one partition at the same byte position are merged, so skipped records use no
     /// memory.
     fn add_boundary(&mut self, tp: usize, next: Offset) {
-        let end = self.written + self.buffered_len() as u64;
+        let end = self.total_len();
         match self
             .boundaries
             .iter_mut()
@@ -242,6 +288,33 @@ impl TrackedStdout {
         self.buffer.len() - self.buffer_written
     }
 
+    /// Returns the number of bytes of all records so far.
+    pub fn total_len(&self) -> u64 {
+        self.written + self.buffered_len() as u64
+    }
+
+    /// Returns the number of bytes that are known to be read.
+    pub fn read_len(&mut self) -> u64 {
+        self.update_read();
+        self.read_len
+    }
+
+    /// Returns the number of bytes that precede the reader's last read.
+    pub fn before_last_read_len(&mut self) -> u64 {
+        self.update_read();
+        self.before_last_read_len
+    }
+
+    /// Returns whether the reader has never got more than one record at a time.
+    pub fn was_read_one_by_one(&self) -> bool {
+        self.read_len <= self.single_steps_len
+    }
+
+    /// Returns whether the reader's exit can be awaited.
+    pub fn knows_reader(&self) -> bool {
+        !self.pipeline.is_empty()
+    }
+
     /// Writes the buffer and waits up to `wait` for the reader. Fails with `BrokenPipe` if the
     /// reader has exited.
     pub fn flush(&mut self, until: FlushUntil, wait: Duration) -> io::Result<FlushProgress> {
@@ -251,6 +324,10 @@ impl TrackedStdout {
         let waits_for_read = self.tracks_offsets
             && self.is_measurable
             && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
+        // A reader can exit as soon as it has its first record.
+        if self.written == 0 && self.buffered_len() > 0 {
+            self.discover_pipeline();
+        }
         let mut is_complete = self.write_until(deadline)?;
         if is_complete && waits_for_read {
             is_complete = self.wait_until_read(deadline)?;
@@ -267,10 +344,7 @@ impl TrackedStdout {
 
     /// Adapts the step to the time that the last flush of `bytes_len` bytes took.
     pub fn adjust_step(&mut self, bytes_len: usize, elapsed: Duration) {
-        if !self.tracks_offsets
-            || self.kind == FileKind::Other
-            || self.records < SINGLE_STEP_RECORDS
-        {
+        if !self.tracks_offsets || !self.kind.has_reader() || self.records < SINGLE_STEP_RECORDS {
             return;
         }
         if elapsed > SLOW_STEP {
@@ -295,6 +369,57 @@ impl TrackedStdout {
                 io::ErrorKind::TimedOut,
                 "stopped waiting for the reader; the last record may be truncated",
             ))),
+        }
+    }
+
+    /// Ends the input of the processes that read stdout, if there are any, and returns them. No
+    /// further record counts as read.
+    pub fn hang_up(&mut self) -> Pipeline {
+        self.update_read();
+        self.discover_pipeline();
+        if self.knows_reader()
+            && let Ok(null) = File::options().write(true).open("/dev/null")
+        {
+            // `--json` prints errors to stdout, and they must still be seen. If this fails, the
+            // pipe keeps a writer, and the caller does not wait for long.
+            let _ = rustix::stdio::dup2_stdout(io::stderr());
+            self.file = null;
+            self.measure = |_, _| None;
+        }
+        std::mem::take(&mut self.pipeline)
+    }
+
+    fn discover_pipeline(&mut self) {
+        if self.tracks_offsets && self.kind == FileKind::Pipe {
+            self.pipeline.discover();
+        }
+    }
+
+    /// Makes the records that count as read durable, if stdout is a regular file.
+    pub fn sync(&mut self) -> io::Result<()> {
+        let synced = match self.sync_state {
+            _ if self.kind != FileKind::Regular => return Ok(()),
+            SyncState::Clean => return Ok(()),
+            SyncState::Failed => Err(io::Error::other("an earlier sync failed")),
+            SyncState::Dirty => self.file.sync_data(),
+            SyncState::Never => {
+                if let Some(directory) = sys::path_of(&self.file).as_deref().and_then(Path::parent)
+                {
+                    // The directory may be unreadable.
+                    let _ = sync_folder(directory);
+                }
+                self.file.sync_data()
+            }
+        };
+        match synced {
+            Err(error) if !is_unsupported(&error) => {
+                self.sync_state = SyncState::Failed;
+                Err(stdout_error(error))
+            }
+            Ok(()) | Err(_) => {
+                self.sync_state = SyncState::Clean;
+                Ok(())
+            }
         }
     }
 
@@ -346,18 +471,60 @@ impl TrackedStdout {
     fn advance(&mut self, bytes: u64) {
         while let Some(boundary) = self.boundaries.front().filter(|boundary| boundary.end <= bytes)
         {
-            self.read_offsets.insert(boundary.tp, boundary.next);
+            let Boundary { tp, next, .. } = *boundary;
             self.boundaries.pop_front();
+            if self.sync_state == SyncState::Clean {
+                self.sync_state = SyncState::Dirty;
+            }
+            let previous = self.read_offsets.insert(tp, next).filter(|previous| *previous != next);
+            let mut logged = self.undo_log.iter().rev().take_while(|entry| entry.end == bytes);
+            if let Some(previous) = previous
+                && !logged.any(|entry| entry.tp == tp)
+            {
+                self.undo_log.push_back(Boundary { end: bytes, tp, next: previous });
+            }
         }
+        while let Some(entry) =
+            self.undo_log.pop_front_if(|entry| entry.end <= self.before_last_read_len)
+        {
+            keep_lowest(&mut self.first_offsets, entry.tp, entry.next);
+        }
+    }
+
+    /// Moves the offsets back to before the reader's last read, and returns those that it affects.
+    pub fn undo_last_read(&mut self) -> BTreeMap<TopicPartition, Offset> {
+        self.undo(BTreeMap::new())
+    }
+
+    /// Moves the offsets back to before all that was read, and returns those that it affects. They
+    /// include partitions that are no longer assigned.
+    pub fn undo_all(&mut self) -> BTreeMap<TopicPartition, Offset> {
+        let first_offsets = std::mem::take(&mut self.first_offsets);
+        self.undo(first_offsets)
+    }
+
+    fn undo(&mut self, mut offsets: BTreeMap<usize, Offset>) -> BTreeMap<TopicPartition, Offset> {
+        self.boundaries.clear();
+        for entry in self.undo_log.drain(..) {
+            keep_lowest(&mut offsets, entry.tp, entry.next);
+        }
+        for (index, offset) in &offsets {
+            keep_lowest(&mut self.read_offsets, *index, *offset);
+        }
+        self.by_partition(&offsets)
+    }
+
+    fn by_partition(&self, offsets: &BTreeMap<usize, Offset>) -> BTreeMap<TopicPartition, Offset> {
+        self.partitions
+            .iter()
+            .filter_map(|(tp, index)| Some((tp.clone(), *offsets.get(index)?)))
+            .collect_map()
     }
 
     /// Returns the offsets that can be committed now.
     pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         self.update_read();
-        self.partitions
-            .iter()
-            .filter_map(|(tp, index)| Some((tp.clone(), *self.read_offsets.get(index)?)))
-            .collect_map()
+        self.by_partition(&self.read_offsets)
     }
 
     /// Handles a log truncation at `end`. Records in flight past it must not count for the new
@@ -367,14 +534,17 @@ impl TrackedStdout {
         let boundaries = self
             .boundaries
             .iter_mut()
+            .chain(&mut self.undo_log)
             .filter(|boundary| boundary.tp == index)
             .map(|boundary| &mut boundary.next);
-        for next in boundaries.chain(self.read_offsets.get_mut(&index)) {
+        let offsets = [self.read_offsets.get_mut(&index), self.first_offsets.get_mut(&index)];
+        for next in boundaries.chain(offsets.into_iter().flatten()) {
             *next = end.min(*next);
         }
     }
 
-    /// Forgets a partition that is no longer assigned.
+    /// Forgets the position in a partition that is no longer assigned. What was read from it can
+    /// still be undone.
     pub fn forget(&mut self, tp: &TopicPartition) {
         if let Some(index) = self.partitions.get(tp).copied() {
             self.read_offsets.remove(&index);
@@ -387,7 +557,7 @@ impl TrackedStdout {
     }
 
     pub fn is_reader_closed(&self) -> bool {
-        self.kind != FileKind::Other && is_peer_closed(&self.file)
+        self.kind.has_reader() && is_peer_closed(&self.file)
     }
 
     /// Advances the read position. Returns whether everything written has been read.
@@ -398,8 +568,22 @@ impl TrackedStdout {
         let exact = unread.filter(|unread| {
             self.kind != FileKind::Socket || *unread == 0 && !self.is_reader_closed()
         });
+        let is_first_read = self.read_len == 0;
         self.read_len =
             self.read_len.max(self.written.saturating_sub(exact.unwrap_or(PIPE_BYTES_MAX as u64)));
+        // The shell may have been slower to start the reader than klog was to write.
+        if is_first_read && self.read_len > 0 {
+            self.discover_pipeline();
+        }
+
+        // One read takes no more than the pipe holds, and nothing from before it was last empty.
+        if self.read_len > self.drained_len {
+            self.before_last_read_len =
+                self.drained_len.max(self.read_len.saturating_sub(PIPE_BYTES_MAX as u64));
+        }
+        if self.read_len == self.written {
+            self.drained_len = self.written;
+        }
         self.advance(self.read_len);
         unread == Some(0) || self.read_len == self.written
     }
@@ -430,6 +614,12 @@ impl TrackedStdout {
             }
         }
     }
+}
+
+/// Lowers the offset of `key` to `offset`, or adds it.
+pub fn keep_lowest<K: Ord>(offsets: &mut BTreeMap<K, Offset>, key: K, offset: Offset) {
+    let lowest = offsets.entry(key).or_insert(offset);
+    *lowest = offset.min(*lowest);
 }
 
 #[cfg(test)]
@@ -611,6 +801,32 @@ mod tests {
             stdout.positions(),
             BTreeMap::from([(tp(0), offset(1_000_000)), (tp(1), offset(1_000_000))])
         );
+    }
+
+    #[test]
+    fn reads_are_undone_across_a_rebalance() {
+        let (mut reader, mut stdout) = pipe();
+        let mut pass = |stdout: &mut TrackedStdout, partition, nexts: &[i64]| {
+            stdout.set_start(&tp(partition), offset(nexts[0] - 1));
+            let index = stdout.index(&tp(partition));
+            for next in nexts {
+                stdout.buffer().push(b'a');
+                stdout.end_record(index, offset(*next));
+            }
+            stdout.try_flush().unwrap();
+            reader.read_exact(&mut vec![0; nexts.len()]).unwrap();
+            stdout.positions()
+        };
+        pass(&mut stdout, 0, &[11, 12]);
+        pass(&mut stdout, 1, &[6]);
+        (0..2).for_each(|partition| stdout.forget(&tp(partition)));
+        pass(&mut stdout, 0, &[13]);
+        assert_eq!(pass(&mut stdout, 0, &[14, 15]), BTreeMap::from([(tp(0), offset(15))]));
+        assert_eq!(stdout.undo_last_read(), BTreeMap::from([(tp(0), offset(13))]));
+        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(13))]));
+        stdout.rewind(&tp(1), offset(2));
+        assert_eq!(stdout.undo_all(), BTreeMap::from([(tp(0), offset(10)), (tp(1), offset(2))]));
+        assert_eq!(stdout.positions()[&tp(0)], offset(10));
     }
 
     #[test]

@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-use klog::client::{Cluster, Fetched};
+use klog::client::{Cluster, Fetched, Isolation};
 use klog::toolkit::backward_search::Tail;
+use klog::toolkit::offsets::Watermarks;
 use klog::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
 use klog::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
@@ -16,6 +17,7 @@ use super::plan::Plan;
 use super::reader::{Interrupted, Reader};
 use super::selection::partitions;
 use super::stdout::FlushUntil;
+use super::transactions;
 use crate::error::Failure;
 use crate::session::Session;
 
@@ -35,7 +37,17 @@ impl TailSearch {
     ) -> anyhow::Result<TailSearch> {
         let isolation = session.client.config().consumer.isolation;
         let tps = partitions(session, options, topics)?;
-        let ends = session.watermarks_at(&tps, isolation)?.require_all()?;
+        let fetch = |isolation| session.watermarks_at(&tps, isolation)?.require_all();
+        // Follow mode prints the records behind an open transaction later.
+        let needs_all = options.exit && isolation == Isolation::ReadCommitted;
+        let written =
+            if needs_all { fetch(Isolation::ReadUncommitted)? } else { Watermarks::default() };
+        let mut ends = fetch(isolation)?;
+        let held_back = transactions::held_back(&ends, written.end_offsets());
+        if !held_back.is_empty() {
+            transactions::wait(session, held_back, options.timeout)?;
+            ends = fetch(isolation)?;
+        }
         let log = |tp: &TopicPartition| {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), log_start..end))

@@ -42,7 +42,8 @@ impl DeadLetters {
         }
     }
 
-    /// Fails if the topic does not exist, which must not go unnoticed until a record fails.
+    /// Fails if the topic does not exist or is compacted, which must not go unnoticed until a
+    /// record fails.
     pub fn open(session: &Session, topic: &TopicName, group: &str) -> anyhow::Result<DeadLetters> {
         let producer = session.enter(|| Producer::new(&session.client, |_| {}));
         match session.block_on(producer.topic(topic)) {
@@ -60,10 +61,12 @@ impl DeadLetters {
         let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
         let policy = policy.and_then(|entry| entry.value.as_deref()).unwrap_or_default();
         if policy.contains("compact") {
-            session.out.warn(format!(
-                "the dead-letter topic '{topic}' is compacted, so it keeps only the last dead \
-                 letter of each key"
-            ));
+            let message = format!(
+                "the dead-letter topic '{topic}' is compacted, so it would keep only the last \
+                 dead letter of each key"
+            );
+            let hint = "choose a topic with cleanup.policy=delete";
+            return Err(Failure::usage(message).hint(hint).into());
         }
         Ok(DeadLetters {
             topic: topic.clone(),

@@ -10,7 +10,7 @@ use super::options::ExecOptions;
 
 /// A service manager signals klog and its commands in any order. If a termination signal has ended
 /// the last attempt, klog waits this long for its own before it gives the record up.
-const SIGNAL_GRACE: Duration = Duration::from_secs(1);
+pub const SIGNAL_GRACE: Duration = Duration::from_secs(1);
 
 /// The attempts for one batch, or for one record without `--batch`.
 pub struct Delivery {
@@ -100,7 +100,7 @@ impl Delivery {
 }
 
 /// Returns whether a termination signal ended the shell, or a program that the shell ran.
-fn is_terminated(status: ExitStatus) -> bool {
+pub fn is_terminated(status: ExitStatus) -> bool {
     let signal = status.signal().or(status.code().map(|code| code - 128));
     matches!(signal, Some(SIGHUP | SIGINT | SIGTERM))
 }

@@ -59,7 +59,7 @@ impl Jobs {
         let own_tp = tp.clone();
         let task = self
             .tasks
-            .spawn(async move { (own_tp, JobResult::Command(runner::feed(child, input).await)) });
+            .spawn(async move { (own_tp, JobResult::Command(runner::feed(child, &input).await)) });
         self.running.insert(tp.clone(), Job { task, group: Some(group) });
         Ok(())
     }

@@ -212,7 +212,13 @@ impl Member<'_, '_> {
         if self.processor.has_work() && self.reader.consumer.has_session() {
             self.waits.last_record = Instant::now();
         }
-        if !self.waits.has_timed_out(self.options) {
+        let has_timed_out = self.waits.has_timed_out(self.options);
+        if let Err(failure) =
+            self.reader.check_transaction_wait(self.options, self.plan, &self.waits)
+        {
+            return Some(Err(failure.into()));
+        }
+        if !has_timed_out {
             return None;
         }
         Some(self.reader.timed_out(self.options, self.plan, &self.waits))
@@ -340,7 +346,7 @@ impl Member<'_, '_> {
 
     /// Commits, and drops revoked partitions whose commands have ended.
     async fn give_up(&mut self, partitions: BTreeSet<TopicPartition>) -> anyhow::Result<()> {
-        let positions = self.reader.positions();
+        let positions = self.reader.positions()?;
         let Reader { committer, consumer, .. } = &mut *self.reader;
         // The commands of other partitions must be killed if the session expires meanwhile.
         let committed = tokio::select! {

@@ -4,7 +4,7 @@
 //! `Member (polls, commits) → Processor (a queue and a delivery for each partition) → Jobs`
 
 pub mod dead_letter;
-mod delivery;
+pub mod delivery;
 mod jobs;
 pub mod member;
 pub mod options;

@@ -80,12 +80,7 @@ impl ExecOptions {
             options.decoding = None;
         }
         options.rendering = Rendering::Raw;
-        let needs_delimiter =
-            args.delimiter.is_some() || options.jq.is_some() || self.batch.is_some();
         options.layout = match std::mem::replace(&mut options.layout, Layout::Json) {
-            Layout::Plain { key, null, .. } if !needs_delimiter => {
-                Layout::Plain { key, end: Vec::new(), null }
-            }
             Layout::Format(format) => {
                 Layout::Format(Box::new(format.with_rendering(Rendering::Raw)))
             }

@@ -23,7 +23,7 @@ const PREFIX: &str = "KLOG_RECORD_";
 /// The space for key and headers. Linux guarantees 128 KiB for all arguments and variables.
 const VARIABLE_BYTES_MAX: usize = 64 << 10;
 
-/// One run of the command, before it starts.
+/// The command for one record or batch, ready to start.
 pub struct Invocation(Command);
 
 impl Invocation {
@@ -89,16 +89,16 @@ impl Invocation {
 
     /// Must run on the main thread: the runtime's threads block signals, and a child would inherit
     /// that mask.
-    pub fn spawn(mut self) -> anyhow::Result<Child> {
+    pub fn spawn(&mut self) -> anyhow::Result<Child> {
         self.0.spawn().context(NO_SHELL)
     }
 }
 
 /// Writes the command's input and waits for its exit. The command does not have to read the input.
-pub async fn feed(mut child: Child, input: Vec<u8>) -> io::Result<ExitStatus> {
+pub async fn feed(mut child: Child, input: &[u8]) -> io::Result<ExitStatus> {
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let written = tokio::select! {
-        written = stdin.write_all(&input) => written,
+        written = stdin.write_all(input) => written,
         status = child.wait() => return status,
     };
     drop(stdin);

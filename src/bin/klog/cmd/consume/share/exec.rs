@@ -1,5 +1,9 @@
 //! `--exec`: runs a command for each record, and acknowledges the record according to the exit
 //! status.
+//!
+//! Without a dead-letter topic, the broker drops a record that is released after its last delivery.
+//! The run therefore stops before that delivery. If a later run gets it and fails too, it keeps the
+//! record locked and retries, or stops and moves the group back if it has to end.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -43,10 +47,8 @@ pub async fn run(
             workers.record_error(Err(io::Error::from(io::ErrorKind::BrokenPipe).into()));
             break;
         }
-        for job in workers.delayed.extract_if(.., |job| job.since.elapsed() >= job.delay) {
-            queue.consumer.acknowledge(&[job.delivery], AcknowledgeType::Release);
-            queue.record_activity();
-        }
+        let result = workers.retry_due(queue);
+        workers.record_error(result);
         let busy = workers.running.len() + workers.delayed.len();
         let result = tokio::select! {
             biased;
@@ -63,8 +65,9 @@ pub async fn run(
 
     let mut can_poll = true;
     while !workers.running.is_empty() {
-        let delayed: Vec<_> = workers.delayed.drain(..).map(|job| job.delivery).collect();
-        queue.consumer.acknowledge(&delayed, AcknowledgeType::Release);
+        for delayed in workers.delayed.drain(..) {
+            queue.acknowledge(&[delayed.job.delivery], AcknowledgeType::Release);
+        }
         tokio::select! {
             Some(job) = workers.running.join_next() => {
                 let result = workers.finish(queue, job?);
@@ -77,15 +80,10 @@ pub async fn run(
     match (workers.error, workers.failed.len()) {
         (Some(error), _) => Err(error),
         (None, 0) => Ok(()),
-        (None, count) => Err(Failure::failed(
-            "exec_failed",
-            format!("the command failed for {}", count_of(count as u64, "record")),
-        )
-        .hint(
-            "a record that reached the delivery limit is not delivered again; 'klog group reset' \
-             replays it",
-        )
-        .into()),
+        (None, count) => {
+            let message = format!("the command failed for {}", count_of(count as u64, "record"));
+            Err(Failure::failed("exec_failed", message).into())
+        }
     }
 }
 
@@ -93,7 +91,7 @@ struct Workers<'a> {
     options: &'a ExecOptions,
     printer: Printer<'a>,
     running: JoinSet<FinishedJob>,
-    delayed: Vec<DelayedRelease>,
+    delayed: Vec<DelayedRetry>,
     consecutive_failures: u32,
     /// The records whose last attempt in this process failed. Kept only if the run is bounded.
     failed: BTreeSet<(TopicPartition, Offset)>,
@@ -101,16 +99,22 @@ struct Workers<'a> {
     error: Option<anyhow::Error>,
 }
 
-struct FinishedJob {
+struct Job {
     tp: TopicPartition,
     delivery: ShareDelivery,
+    invocation: Invocation,
+    input: Vec<u8>,
+}
+
+struct FinishedJob {
+    job: Job,
     status: io::Result<ExitStatus>,
 }
 
 /// A failed record keeps its lock and its slot for a while. Otherwise a short outage would use up
 /// the attempts of the whole backlog.
-struct DelayedRelease {
-    delivery: ShareDelivery,
+struct DelayedRetry {
+    job: Job,
     since: Instant,
     delay: Duration,
 }
@@ -120,18 +124,18 @@ impl Workers<'_> {
         self.error = self.error.take().or(result.err());
     }
 
-    fn start(&mut self, queue: &Queue<'_>, records: &ShareRecords) -> anyhow::Result<()> {
+    fn start(&mut self, queue: &mut Queue<'_>, records: &ShareRecords) -> anyhow::Result<()> {
         let _ = records.for_each(|record, delivery| {
-            let result = self.spawn(queue, records, record, delivery);
+            let result = self.start_record(queue, records, record, delivery);
             self.record_error(result);
             ControlFlow::<()>::Continue(())
         })?;
         Ok(())
     }
 
-    fn spawn(
+    fn start_record(
         &mut self,
-        queue: &Queue<'_>,
+        queue: &mut Queue<'_>,
         records: &ShareRecords,
         record: &ConsumerRecord<'_>,
         delivery: ShareDelivery,
@@ -140,48 +144,82 @@ impl Workers<'_> {
         let mut input = Vec::new();
         let formatted = format_record(&mut self.printer, &mut input, fetched, record)?;
         if formatted == Formatted::Skipped {
-            queue.consumer.acknowledge(&[delivery], AcknowledgeType::Reject);
+            queue.acknowledge(&[delivery], AcknowledgeType::Reject);
             return Ok(());
         }
         let headers = HeaderView::all(record);
         let view = RecordView::of(fetched, record, &headers);
         let delivery_count = delivery.count().unsigned_abs().into();
-        let child = Invocation::for_record(&self.options.command, &view, delivery_count).spawn()?;
-        let tp = fetched.tp().clone();
+        let invocation = Invocation::for_record(&self.options.command, &view, delivery_count);
+        self.spawn(Job { tp: fetched.tp().clone(), delivery, invocation, input })
+    }
+
+    fn spawn(&mut self, mut job: Job) -> anyhow::Result<()> {
+        let child = job.invocation.spawn()?;
         self.running.spawn(async move {
-            FinishedJob { tp, delivery, status: runner::feed(child, input).await }
+            let status = runner::feed(child, &job.input).await;
+            FinishedJob { job, status }
         });
+        Ok(())
+    }
+
+    /// Releases the failed records whose delay is over, or runs their command again.
+    fn retry_due(&mut self, queue: &mut Queue<'_>) -> anyhow::Result<()> {
+        let is_due = |delayed: &mut DelayedRetry| delayed.since.elapsed() >= delayed.delay;
+        let due: Vec<_> = self.delayed.extract_if(.., is_due).collect();
+        for DelayedRetry { job, .. } in due {
+            queue.record_activity();
+            if queue.deliveries_left(job.delivery) == Some(0) {
+                self.spawn(job)?;
+            } else {
+                queue.acknowledge(&[job.delivery], AcknowledgeType::Release);
+            }
+        }
         Ok(())
     }
 
     fn finish(
         &mut self,
         queue: &mut Queue<'_>,
-        FinishedJob { tp, delivery, status }: FinishedJob,
+        FinishedJob { job, status }: FinishedJob,
     ) -> anyhow::Result<()> {
         let status = status.context("cannot run the command of --exec")?;
+        let tp = job.tp.clone();
+        let delivery = job.delivery;
         let offset = delivery.offset();
         queue.record_activity();
         // Closing the consumer releases the record.
         runner::check_runnable(status, || format!("released {tp}, offset {offset}"))?;
-
         if status.success() {
-            queue.consumer.acknowledge(&[delivery], AcknowledgeType::Accept);
+            queue.acknowledge(&[delivery], AcknowledgeType::Accept);
             self.consecutive_failures = 0;
             self.failed.remove(&(tp, offset));
-        } else {
-            self.consecutive_failures = self.consecutive_failures.saturating_add(1);
-            let failures = self.consecutive_failures.max(delivery.count().unsigned_abs().into());
-            let delay = self.options.retry_delay(failures);
-            self.delayed.push(DelayedRelease { delivery, since: Instant::now(), delay });
-            queue.out.warn(format!(
-                "the command failed ({status}) on delivery {} of {tp}, offset {offset}",
-                delivery.count()
-            ));
-            if queue.is_bounded() {
-                self.failed.insert((tp, offset));
-            }
+            return Ok(());
         }
+
+        queue.out.warn(format!(
+            "the command failed ({status}) on delivery {} of {tp}, offset {offset}",
+            delivery.count()
+        ));
+        if queue.is_bounded() {
+            self.failed.insert((tp.clone(), offset));
+        }
+        let deliveries_left = queue.deliveries_left(delivery);
+        if deliveries_left == Some(1) || deliveries_left == Some(0) && queue.is_bounded() {
+            // The record stays locked until the close, so that this member cannot acquire it again.
+            let message = format!(
+                "the command failed for {}; stopped so that the broker does not drop {tp}, offset \
+                 {offset} at the delivery limit",
+                count_of(self.failed.len().max(1) as u64, "record")
+            );
+            let hint = "to continue past such records, set the group's \
+                 errors.deadletterqueue.topic.name, or drop them with --discard-failed";
+            return Err(Failure::failed("exec_failed", message).hint(hint).into());
+        }
+        self.consecutive_failures = self.consecutive_failures.saturating_add(1);
+        let failures = self.consecutive_failures.max(delivery.count().unsigned_abs().into());
+        let delay = self.options.retry_delay(failures);
+        self.delayed.push(DelayedRetry { job, since: Instant::now(), delay });
         Ok(())
     }
 }

@@ -1,25 +1,28 @@
 //! `klog consume --share`: takes records from a share group and prints them, or passes them to a
 //! command.
 
+mod config;
 mod exec;
 mod format;
 mod options;
 mod print;
 mod queue;
+mod reset;
 mod start;
 
 use klog::client::ShareConsumer;
 
 use super::exec::options::ExecOptions;
-use super::options::Options;
+use super::options::{AUTO_COMMIT, Options};
 use super::printer::Printer;
 use super::selection;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::process::signals::Shutdown;
-use crate::session::Session;
+use crate::session::{self, CommandProperties, Session};
+use config::GroupConfig;
 pub use options::ShareOptions;
-use queue::Queue;
+use queue::{Group, Queue};
 
 /// Consumes until `-e`, `-c`, `--timeout`, a signal or an error ends the run.
 pub fn run(
@@ -29,7 +32,18 @@ pub fn run(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     let out = ctx.out;
-    let session = Session::open_parallel(crate::session::config(ctx)?)?;
+    let properties = CommandProperties { defaults: &[(AUTO_COMMIT, "true")], required: &[] };
+    let config = session::config_with(ctx, properties)?;
+    if !config.client.consumer.auto_commit {
+        let message =
+            format!("cannot use {AUTO_COMMIT}=false with --share: every record is acknowledged");
+        let hint = format!(
+            "to read records without removing them from the queue, omit --share; to remove them, \
+             pass -X {AUTO_COMMIT}=true"
+        );
+        return Err(Failure::usage(message).hint(hint).into());
+    }
+    let session = Session::open_parallel(config)?;
     if session.client.config().consumer.group_id.is_some() {
         return Err(Failure::usage(
             "cannot use the group.id property with --share: both name the group",
@@ -49,10 +63,12 @@ pub fn run(
         return Ok(());
     }
 
+    let entries = session.block_on(config::fetch_entries(&session.client.admin(), &share.group))?;
+    let group =
+        Group { name: &share.group, config: GroupConfig::new(&entries, share.discards_failed) };
     let consumer = session.block_on(ShareConsumer::join(&session.client, &share.group, &topics))?;
     let shutdown = Shutdown::install(out)?;
-    let mut queue =
-        Queue::new(&session.client, consumer, &share.group, topics, options, shutdown, out);
+    let mut queue = Queue::new(&session.client, consumer, group, topics, options, shutdown, out);
     session.block_on(async {
         let result = match exec_options {
             Some(exec_options) => {

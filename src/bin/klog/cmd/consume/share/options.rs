@@ -8,9 +8,10 @@ use crate::cmd::consume::options::{Options, parse_offset};
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
 
-/// The value of `--share`.
+/// The value of `--share`, and the flag that depends on it.
 pub struct ShareOptions {
     pub group: String,
+    pub discards_failed: bool,
 }
 
 impl ShareOptions {
@@ -19,6 +20,9 @@ impl ShareOptions {
         args: &ConsumeArgs,
         connection: &ConnectionArgs,
     ) -> Result<Option<ShareOptions>, Failure> {
+        if args.discard_failed && args.share.is_none() {
+            return Err(Failure::usage("--discard-failed requires --share"));
+        }
         let Some(group) = &args.share else { return Ok(None) };
         let conflicts = [
             ("group", args.group.is_some(), "a group is either a consumer group or a share group"),
@@ -49,13 +53,6 @@ impl ShareOptions {
             )));
         }
 
-        if connection.property("enable.auto.commit").is_some() {
-            return Err(Failure::usage(
-                "cannot use enable.auto.commit with --share: every record is acknowledged",
-            )
-            .hint("to read records without removing them from the queue, omit --share"));
-        }
-
         let is_unsupported = |text: &&String| {
             text.starts_with("e@")
                 || parse_offset(text)
@@ -68,7 +65,7 @@ impl ShareOptions {
             .hint("use start, end, N, +N, -N or @TIME, and -e or -c to stop"));
         }
 
-        Ok(Some(ShareOptions { group: group.clone() }))
+        Ok(Some(ShareOptions { group: group.clone(), discards_failed: args.discard_failed }))
     }
 
     /// Adapts the printer's options. It must not skip records before `-o N`.

@@ -1,17 +1,26 @@
 //! Prints a share group's records, and accepts each once it has been read from stdout.
+//!
+//! An accept can be undone only while the group has no other member. So if klog will learn whether
+//! the reader fails, it keeps the records of the last read locked while more records follow.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use klog::client::{AcknowledgeType, ShareDelivery, ShareRecords};
-use klog::types::TopicPartition;
+use klog::types::{Offset, TopicPartition};
 
 use super::format::{Formatted, format_record};
 use super::queue::Queue;
 use crate::cmd::consume::printer::Printer;
-use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
+use crate::cmd::consume::processed::{Processed, RunEnd, wait_for_reader};
+use crate::cmd::consume::replay::READER_FAILED;
+use crate::cmd::consume::stdout::{
+    FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE, keep_lowest,
+};
 use crate::cmd::consume::timeouts::POLL_TIMEOUT;
+use crate::error::Failure;
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
 const WINDOW_MAX: usize = 500;
@@ -19,49 +28,84 @@ const WINDOW_MAX: usize = 500;
 /// other members.
 const WINDOW_TIME: Duration = Duration::from_millis(200);
 
-/// Prints records until the queue closes or one cannot be printed.
+/// Prints records until the queue closes or one cannot be printed, and waits for the reader.
 pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>) -> anyhow::Result<()> {
-    let mut writer =
-        RecordWriter { stdout: TrackedStdout::open(true)?, printer, unread: Vec::new() };
+    let mut writer = RecordWriter {
+        stdout: TrackedStdout::open(true)?,
+        printer,
+        unaccepted: VecDeque::new(),
+        first_accepted: BTreeMap::new(),
+    };
     // Records that are never accepted would use up their delivery attempts.
     anyhow::ensure!(writer.stdout.is_measurable(), "cannot acknowledge records: {UNMEASURABLE}");
-    let mut window = 1;
-    while queue.is_open() {
-        if writer.stdout.is_reader_closed() {
-            return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
-        }
-        let Some(records) = queue.poll(window).await? else {
-            queue.check_end().await?;
-            continue;
+    let result = writer.print_all(queue).await;
+    queue.stop_fetching().await;
+
+    let end = RunEnd::new(queue.has_goal(), result.is_ok() && queue.is_complete());
+    let processed_len =
+        match wait_for_reader(&mut writer.stdout, end, &queue.shutdown, &|| ()).await {
+            Processed::AllRead => writer.stdout.read_len(),
+            Processed::BeforeLastRead => writer.stdout.before_last_read_len(),
+            Processed::Nothing(reason) => {
+                queue.unprocessed = writer.first_accepted;
+                let hint = "to accept each record once it is processed, use --exec COMMAND";
+                return Err(Failure::failed(READER_FAILED, reason).hint(hint).into());
+            }
         };
-        let started = Instant::now();
-        let result = writer.write(queue, &records);
-        writer.accept_read(queue, records.fetched().tp());
-        result?;
-        queue.record_activity();
-        // Records left over after `| head` lose a delivery attempt, so the window also stays well
-        // below the number printed.
-        let by_speed =
-            records.deliveries().len() as f64 * WINDOW_TIME.div_duration_f64(started.elapsed());
-        window = (by_speed as usize).min(writer.printer.printed as usize / 4).clamp(1, WINDOW_MAX);
-    }
-    Ok(())
+    let accepted = writer.accept(queue, processed_len);
+    result.and(accepted.map_err(Into::into))
 }
 
 struct RecordWriter<'a> {
     stdout: TrackedStdout,
     printer: Printer<'a>,
-    /// The records that were formatted but not yet accepted, in offset order.
-    unread: Vec<ShareDelivery>,
+    /// The records that were formatted but not yet accepted, in the order of the output.
+    unaccepted: VecDeque<Unaccepted>,
+    /// The lowest accepted offset of each partition.
+    first_accepted: BTreeMap<TopicPartition, Offset>,
+}
+
+struct Unaccepted {
+    /// Where the record ends in the output.
+    end: u64,
+    tp: TopicPartition,
+    delivery: ShareDelivery,
 }
 
 impl RecordWriter<'_> {
-    fn write(&mut self, queue: &Queue<'_>, records: &ShareRecords) -> anyhow::Result<()> {
+    async fn print_all(&mut self, queue: &mut Queue<'_>) -> anyhow::Result<()> {
+        let mut window = 1;
+        while queue.is_open() {
+            if self.stdout.is_reader_closed() {
+                return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
+            }
+            let Some(records) = queue.poll(window).await? else {
+                if self.stdout.is_reader_closed() {
+                    continue;
+                }
+                // A locked record would count as lag, and keep `-e` from ending in every member.
+                let read_len = self.stdout.read_len();
+                self.accept(queue, read_len)?;
+                queue.check_end().await?;
+                continue;
+            };
+            let started = Instant::now();
+            self.write(queue, &records)?;
+            self.accept_read(queue)?;
+            queue.record_activity();
+            // Records left over after `| head` lose a delivery attempt, so the window also stays
+            // well below the number printed.
+            let by_speed =
+                records.deliveries().len() as f64 * WINDOW_TIME.div_duration_f64(started.elapsed());
+            window =
+                (by_speed as usize).min(self.printer.printed as usize / 4).clamp(1, WINDOW_MAX);
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, queue: &mut Queue<'_>, records: &ShareRecords) -> anyhow::Result<()> {
         let fetched = records.fetched();
         let tp = records.fetched().tp();
-        // Redelivered records can precede the previous position.
-        self.stdout.forget(tp);
-        self.unread.clear();
         let index = self.stdout.index(tp);
         let mut failure = None;
         let flow = records.for_each(|record, delivery| {
@@ -70,7 +114,7 @@ impl RecordWriter<'_> {
             match format_record(&mut self.printer, self.stdout.buffer(), fetched, record) {
                 Ok(Formatted::Appended) => {}
                 Ok(Formatted::Skipped) => {
-                    queue.consumer.acknowledge(&[delivery], AcknowledgeType::Reject);
+                    queue.acknowledge(&[delivery], AcknowledgeType::Reject);
                     return ControlFlow::Continue(());
                 }
                 Err(error) => {
@@ -78,9 +122,10 @@ impl RecordWriter<'_> {
                     return ControlFlow::Continue(());
                 }
             }
-            self.unread.push(delivery);
+            let end = self.stdout.total_len();
+            self.unaccepted.push_back(Unaccepted { end, tp: tp.clone(), delivery });
             let is_due = self.stdout.end_record(index, record.offset.next());
-            let result = if is_due { self.flush(queue, tp) } else { Ok(()) };
+            let result = if is_due { self.flush(queue) } else { Ok(()) };
             if result.is_err() || queue.shutdown.is_requested() {
                 ControlFlow::Break(result)
             } else {
@@ -90,7 +135,7 @@ impl RecordWriter<'_> {
 
         let written = match flow {
             ControlFlow::Break(Err(error)) => Err(error),
-            ControlFlow::Break(Ok(())) | ControlFlow::Continue(()) => self.flush(queue, tp),
+            ControlFlow::Break(Ok(())) | ControlFlow::Continue(()) => self.flush(queue),
         };
         if let Some(failure) = failure {
             return Err(failure.into());
@@ -100,11 +145,11 @@ impl RecordWriter<'_> {
 
     /// Blocks until the reader has read all output, or until a signal. The consumer's tasks renew
     /// the locks meanwhile.
-    fn flush(&mut self, queue: &Queue<'_>, tp: &TopicPartition) -> io::Result<()> {
+    fn flush(&mut self, queue: &mut Queue<'_>) -> io::Result<()> {
         let started = Instant::now();
         let bytes_len = self.stdout.buffered_len();
         while self.stdout.flush(FlushUntil::Read, POLL_TIMEOUT)? != FlushProgress::Complete {
-            self.accept_read(queue, tp);
+            self.accept_read(queue)?;
             if queue.shutdown.is_requested() {
                 return self.stdout.close();
             }
@@ -113,9 +158,24 @@ impl RecordWriter<'_> {
         Ok(())
     }
 
-    fn accept_read(&mut self, queue: &Queue<'_>, tp: &TopicPartition) {
-        let position = self.stdout.positions().remove(tp);
-        let count = self.unread.partition_point(|delivery| Some(delivery.offset()) < position);
-        queue.consumer.acknowledge(self.unread.drain(..count).as_slice(), AcknowledgeType::Accept);
+    fn accept_read(&mut self, queue: &mut Queue<'_>) -> io::Result<()> {
+        let len = if self.stdout.knows_reader() {
+            self.stdout.before_last_read_len()
+        } else {
+            self.stdout.read_len()
+        };
+        self.accept(queue, len)
+    }
+
+    /// Accepts the records within the first `len` bytes of the output.
+    fn accept(&mut self, queue: &mut Queue<'_>, len: u64) -> io::Result<()> {
+        self.stdout.sync()?;
+        let mut deliveries = Vec::new();
+        while let Some(record) = self.unaccepted.pop_front_if(|record| record.end <= len) {
+            keep_lowest(&mut self.first_accepted, record.tp, record.delivery.offset());
+            deliveries.push(record.delivery);
+        }
+        queue.acknowledge(&deliveries, AcknowledgeType::Accept);
+        Ok(())
     }
 }

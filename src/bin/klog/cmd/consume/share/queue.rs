@@ -1,14 +1,23 @@
 //! Polls the share consumer and decides when the run ends.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use klog::client::{AcknowledgeType, Client, ClientError, ShareConsumer, ShareEvent, ShareRecords};
-use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
-use klog::types::{TopicName, TopicPartition};
+use klog::client::{
+    AcknowledgeType, Client, ClientError, Isolation, ShareConsumer, ShareDelivery, ShareEvent,
+    ShareRecords,
+};
+use klog::toolkit::offsets::{NO_LEADER_TIMEOUT, Watermarks};
+use klog::types::{Offset, TopicName, TopicPartition};
 
-use super::start;
+use super::config::GroupConfig;
+use super::{reset, start};
 use crate::cmd::consume::options::Options;
+use crate::cmd::consume::replay::{list_offsets, not_moved_back};
+use crate::cmd::consume::stdout::keep_lowest;
+use crate::cmd::consume::transactions;
 use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
@@ -22,11 +31,15 @@ const WARN_AFTER: Duration = Duration::from_secs(2);
 const UNKNOWN_LAG_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Queue<'a> {
-    pub consumer: ShareConsumer,
+    consumer: ShareConsumer,
+    /// The deliveries at the group's limit that are neither accepted nor rejected.
+    last_deliveries: Vec<(TopicPartition, ShareDelivery)>,
+    /// The first offset of each partition that the group must deliver again after this run.
+    pub unprocessed: BTreeMap<TopicPartition, Offset>,
     pub shutdown: Shutdown,
     pub out: Output,
     client: &'a Client,
-    group: &'a str,
+    group: Group<'a>,
     topics: Vec<TopicName>,
     options: &'a Options,
     received: u64,
@@ -39,11 +52,16 @@ pub struct Queue<'a> {
     failing_since: Option<Instant>,
 }
 
+pub struct Group<'a> {
+    pub name: &'a str,
+    pub config: GroupConfig,
+}
+
 impl<'a> Queue<'a> {
     pub fn new(
         client: &'a Client,
         consumer: ShareConsumer,
-        group: &'a str,
+        group: Group<'a>,
         topics: Vec<TopicName>,
         options: &'a Options,
         shutdown: Shutdown,
@@ -51,6 +69,8 @@ impl<'a> Queue<'a> {
     ) -> Queue<'a> {
         Queue {
             consumer,
+            last_deliveries: Vec::new(),
+            unprocessed: BTreeMap::new(),
             shutdown,
             out,
             client,
@@ -79,25 +99,49 @@ impl<'a> Queue<'a> {
     /// Waits briefly for up to `records_max` records. Cancel safe.
     pub async fn poll(&mut self, records_max: usize) -> Result<Option<ShareRecords>, ClientError> {
         let left = self.options.count.map_or(u64::MAX, |count| count.saturating_sub(self.received));
-        let records = self.next_records(left.min(records_max as u64) as usize).await?;
+        let records =
+            self.next_records(left.min(records_max as u64) as usize, POLL_TIMEOUT).await?;
         self.received += records.as_ref().map_or(0, |records| records.deliveries().len() as u64);
         Ok(records)
     }
 
     /// Stops requesting records, and releases any that arrive within a short time. Cancel safe.
     pub async fn release_arrivals(&mut self) -> Result<(), ClientError> {
-        if let Some(records) = self.next_records(0).await? {
-            self.consumer.acknowledge(records.deliveries(), AcknowledgeType::Release);
+        if let Some(records) = self.next_records(0, POLL_TIMEOUT).await? {
+            self.acknowledge(records.deliveries(), AcknowledgeType::Release);
         }
         Ok(())
+    }
+
+    /// Stops requesting records. Those that have arrived are released at the close.
+    pub async fn stop_fetching(&mut self) {
+        while let Ok(Some(_)) = self.next_records(0, Duration::ZERO).await {}
+    }
+
+    pub fn acknowledge(&mut self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
+        self.consumer.acknowledge(deliveries, outcome);
+        if outcome != AcknowledgeType::Release {
+            self.last_deliveries.retain(|(_, last)| !deliveries.contains(last));
+        }
+    }
+
+    /// Returns how many more deliveries a record gets, if the broker drops it after those.
+    pub fn deliveries_left(&self, delivery: ShareDelivery) -> Option<i16> {
+        self.group.config.delivery_limit.map(|limit| limit.saturating_sub(delivery.count()).max(0))
     }
 
     async fn next_records(
         &mut self,
         records_max: usize,
+        wait: Duration,
     ) -> Result<Option<ShareRecords>, ClientError> {
-        match self.consumer.poll(records_max, POLL_TIMEOUT).await? {
+        match self.consumer.poll(records_max, wait).await? {
             Some(ShareEvent::Records(records)) => {
+                for &delivery in records.deliveries() {
+                    if self.deliveries_left(delivery) == Some(0) {
+                        self.last_deliveries.push((records.fetched().tp().clone(), delivery));
+                    }
+                }
                 if self.consumer.retriable_error().is_none() {
                     self.out.end_outage();
                 }
@@ -134,10 +178,21 @@ impl<'a> Queue<'a> {
             if Instant::now() < self.next_lag_check {
                 return Ok(());
             }
-            let drained =
-                self.shutdown.clone().run_until_requested(self.is_drained(idle_for)).await;
-            match drained.unwrap_or(Ok(false)) {
-                Ok(is_drained) => self.is_finished = is_drained,
+            let remaining =
+                self.shutdown.clone().run_until_requested(self.remaining(idle_for)).await;
+            match remaining.unwrap_or(Ok(Remaining::Records)) {
+                Ok(Remaining::Nothing) => self.is_finished = true,
+                Ok(Remaining::Records) => {}
+                Ok(Remaining::HeldBack(tp, offsets)) => {
+                    let waited = self.last_activity.elapsed();
+                    transactions::check_wait(
+                        &tp,
+                        &offsets,
+                        waited,
+                        self.options.timeout,
+                        self.out,
+                    )?;
+                }
                 Err(cause) if cause.is_retriable() => error = Some(cause),
                 Err(cause) => return Err(cause.into()),
             }
@@ -172,8 +227,10 @@ impl<'a> Queue<'a> {
         }
     }
 
-    /// Sends the last acknowledgements, leaves the group and returns the result of the run.
-    pub async fn close(self, result: anyhow::Result<()>) -> anyhow::Result<()> {
+    /// Sends the last acknowledgements, leaves the group and returns the result of the run. Moves
+    /// the group back if it would otherwise drop an unprocessed record.
+    pub async fn close(mut self, result: anyhow::Result<()>) -> anyhow::Result<()> {
+        self.stop_fetching().await;
         let is_interrupted = self.shutdown.is_requested() && self.has_goal() && !self.is_complete();
         let closed = self
             .consumer
@@ -182,6 +239,24 @@ impl<'a> Queue<'a> {
             .context("the last acknowledgements failed, so records may be delivered again");
         let records = count_of(self.received, "record");
         self.out.debug(&records);
+
+        for (tp, delivery) in self.last_deliveries {
+            keep_lowest(&mut self.unprocessed, tp, delivery.offset());
+        }
+        if !self.unprocessed.is_empty() {
+            match reset::move_back(&self.client.admin(), self.group.name, &self.unprocessed).await {
+                Ok(starts) => self.out.warn(format!(
+                    "moved the group back; the next run starts at {}",
+                    list_offsets(&starts)
+                )),
+                Err(cause) => {
+                    if let Some(error) = result.err().filter(|it| !error::is_broken_pipe(it)) {
+                        self.out.error(&error::classify(&error));
+                    }
+                    return Err(not_moved_back(&self.unprocessed, &cause.to_string()).into());
+                }
+            }
+        }
         match result {
             Err(error) if !error::is_broken_pipe(&error) => Err(error),
             _ if is_interrupted => closed.and(Err(Failure::interrupted(format!(
@@ -192,11 +267,12 @@ impl<'a> Queue<'a> {
         }
     }
 
-    fn has_goal(&self) -> bool {
+    /// Returns whether `-e` or `-c` ends the run.
+    pub fn has_goal(&self) -> bool {
         self.options.exit || self.options.count.is_some()
     }
 
-    fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.is_finished || self.options.count.is_some_and(|count| self.received >= count)
     }
 
@@ -212,9 +288,9 @@ impl<'a> Queue<'a> {
     }
 
     /// An empty fetch is not enough, because other members may still release their records.
-    async fn is_drained(&self, idle_for: Duration) -> Result<bool, ClientError> {
+    async fn remaining(&self, idle_for: Duration) -> Result<Remaining, ClientError> {
         let ends = start::watermarks(self.client, &self.topics).await?;
-        let offsets = self.client.admin().share_group_offsets(self.group).await?;
+        let offsets = self.client.admin().share_group_offsets(self.group.name).await?;
         let is_drained = |tp: &TopicPartition| {
             let (start, lag) =
                 offsets.get(tp).map_or((None, None), |offset| (offset.start, offset.lag));
@@ -224,6 +300,29 @@ impl<'a> Queue<'a> {
                     .is_some_and(|(log_start, end)| start.max(Some(log_start)) >= Some(end))
                 || (start.is_none() && idle_for >= UNKNOWN_LAG_WAIT)
         };
-        Ok(ends.partitions().all(is_drained))
+        let open: Vec<_> = ends.partitions().filter(|tp| !is_drained(tp)).cloned().collect();
+        if open.is_empty() {
+            return Ok(Remaining::Nothing);
+        }
+        if !self.group.config.is_read_committed {
+            return Ok(Remaining::Records);
+        }
+
+        let stable =
+            Watermarks::fetch(&self.client.admin(), &open, Isolation::ReadCommitted).await?;
+        for (tp, held) in transactions::held_back(&stable, ends.end_offsets()) {
+            if offsets.get(&tp).and_then(|offset| offset.start) >= Some(held.start) {
+                return Ok(Remaining::HeldBack(tp, held));
+            }
+        }
+        Ok(Remaining::Records)
     }
+}
+
+/// What keeps `-e` from ending the run.
+enum Remaining {
+    Nothing,
+    Records,
+    /// The group has reached these offsets, which an open transaction holds back.
+    HeldBack(TopicPartition, Range<Offset>),
 }

@@ -1,4 +1,5 @@
-//! Sets where a share group starts in topics that it has not consumed before.
+//! Sets where a share group starts in partitions that it has not consumed before, and the configs
+//! of a new group.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +12,7 @@ use klog::toolkit::groups::GroupState;
 use klog::toolkit::offsets::{self, Watermarks};
 use klog::types::TopicName;
 
+use super::config::{ISOLATION_CONFIG, READ_COMMITTED, fetch_entries};
 use crate::cmd::consume::selection::start_offset;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
@@ -49,28 +51,43 @@ pub async fn initialize(
         return Ok(());
     }
 
-    let config = match admin.group_configs(group).await {
-        Err(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => None,
-        result => result?.into_iter().find(|entry| entry.name == RESET_CONFIG),
-    };
-    let configured = match config.as_ref().and_then(|entry| entry.value.as_deref()) {
+    let configs = fetch_entries(&admin, group).await?;
+    let entry = |name: &str| configs.iter().find(|entry| entry.name == name);
+    let config = entry(RESET_CONFIG);
+    let is_set = config.map(|entry| entry.source == ConfigSource::Group);
+    let configured = match config.and_then(|entry| entry.value.as_deref()) {
         Some("earliest") => Some(OffsetExpr::Start),
         Some("latest") => Some(OffsetExpr::End),
         _ => None,
     };
-    if !added.is_empty() && configured != Some(OffsetExpr::Start) {
-        out.warn(format!(
-            "the group skips existing records in new partitions unless {RESET_CONFIG} is \
-             earliest: {}",
-            list_of(added)
-        ));
+    if !added.is_empty() && configured != Some(OffsetExpr::Start) && is_set != Some(true) {
+        match store(client, group, &old, OffsetExpr::Start).await {
+            Err(error) if error.code() == Some(ErrorCode::NonEmptyGroup) => out.warn(format!(
+                "the group's active members skip existing records in new partitions unless \
+                 {RESET_CONFIG} is earliest: {}",
+                list_of(added)
+            )),
+            result => result?,
+        }
     }
 
     if new.is_empty() {
         return Ok(());
     }
     let is_new_group = check_type(&admin, group).await?;
-    let is_set = config.as_ref().map(|entry| entry.source == ConfigSource::Group);
+    // The broker's default would deliver aborted records. This precedes the group's creation, so
+    // that no member fetches without it.
+    let has_isolation =
+        entry(ISOLATION_CONFIG).is_some_and(|entry| entry.source == ConfigSource::Group);
+    if is_new_group
+        && !has_isolation
+        && let Err(error) = set_config(&admin, group, ISOLATION_CONFIG, READ_COMMITTED).await
+    {
+        out.warn(format!(
+            "cannot set {ISOLATION_CONFIG}, so the group may receive aborted records: {error}"
+        ));
+    }
+
     let start =
         start_offset(OffsetRange { from, to: None }, client.config().consumer.offset_reset, false);
     if from.is_none() && start == OffsetExpr::Start && is_set == Some(true) {
@@ -106,17 +123,26 @@ pub async fn initialize(
 
     // With the broker's default, `latest`, the group would skip the first records of partitions
     // that are added later.
-    if is_new_group && is_set == Some(false) {
-        let change =
-            AlterConfig { name: RESET_CONFIG.to_owned(), op: AlterOp::Set("earliest".to_owned()) };
-        if let Err(error) = admin.alter_group_configs(group, &[change], false).await {
-            out.warn(format!(
-                "cannot set {RESET_CONFIG}, so partitions that are added later start at their \
-                 end: {error}"
-            ));
-        }
+    if is_new_group
+        && is_set == Some(false)
+        && let Err(error) = set_config(&admin, group, RESET_CONFIG, "earliest").await
+    {
+        out.warn(format!(
+            "cannot set {RESET_CONFIG}, so partitions that are added later may start at their \
+             end: {error}"
+        ));
     }
     Ok(())
+}
+
+async fn set_config(
+    admin: &Admin,
+    group: &str,
+    name: &str,
+    value: &str,
+) -> Result<(), ClientError> {
+    let change = AlterConfig { name: name.to_owned(), op: AlterOp::Set(value.to_owned()) };
+    admin.alter_group_configs(group, &[change], false).await
 }
 
 /// Fails if the group has another type. Returns whether it has yet to be created.
@@ -159,6 +185,7 @@ async fn new_topics(
     Ok(topics.iter().filter(|topic| !known.contains(*topic)).cloned().collect())
 }
 
+/// Stores the start offset of each partition of `topics` that has none.
 async fn store(
     client: &Client,
     group: &str,
@@ -170,8 +197,8 @@ async fn store(
     let mut starts = offsets::resolve(&admin, start, &ends).await?;
     // The request is unconditional, so check again as late as possible: another member may have
     // come and gone.
-    let new = new_topics(&admin, group, topics).await?;
-    starts.retain(|(tp, _)| new.contains(&tp.topic));
+    let known = admin.share_group_offsets(group).await?;
+    starts.retain(|(tp, _)| !known.contains_key(tp));
     if starts.is_empty() {
         return Ok(());
     }

@@ -1,0 +1,115 @@
+//! Decides at the end of a run how much of what was read from stdout counts as processed.
+//!
+//! Reading a record does not prove that it was processed. A program that fails may have any amount
+//! of its input in a buffer, so nothing of the run counts then.
+
+use std::time::{Duration, Instant};
+
+use super::exec::delivery::{SIGNAL_GRACE, is_terminated};
+use super::pipeline::{Activity, PipelineStatus};
+use super::stdout::TrackedStdout;
+use crate::process::signals::Shutdown;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+/// How long stages that will not see the end of their input get to fail on what they have.
+const BLOCKED_WAIT: Duration = Duration::from_millis(200);
+/// How long the stages get to end after a signal has stopped a run in follow mode.
+const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
+
+/// What the reader of stdout has processed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Processed {
+    AllRead,
+    /// The reader succeeded before the end of its input, and may have dropped part of its last read.
+    BeforeLastRead,
+    /// The reader failed, for this reason.
+    Nothing(String),
+}
+
+/// How a run has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunEnd {
+    /// It has reached the end that `-e`, `-c` or a range sets.
+    Complete,
+    /// It has such an end, but stopped before it.
+    Incomplete,
+    /// It has no such end.
+    Following,
+}
+
+impl RunEnd {
+    pub fn new(is_bounded: bool, has_succeeded: bool) -> RunEnd {
+        match (is_bounded, has_succeeded) {
+            (true, true) => RunEnd::Complete,
+            (true, false) => RunEnd::Incomplete,
+            (false, _) => RunEnd::Following,
+        }
+    }
+}
+
+/// Ends the reader's input and waits for its result. Calls `keep_alive` meanwhile.
+pub async fn wait_for_reader(
+    stdout: &mut TrackedStdout,
+    end: RunEnd,
+    shutdown: &Shutdown,
+    keep_alive: &dyn Fn(),
+) -> Processed {
+    let has_closed_early = end != RunEnd::Complete && stdout.is_reader_closed();
+    if stdout.read_len() == 0 {
+        return Processed::AllRead;
+    }
+    let may_have_dropped = has_closed_early && !stdout.was_read_one_by_one();
+    let pipeline = stdout.hang_up();
+
+    let mut last_running = Instant::now();
+    let mut last_unsignalled = Instant::now();
+    let status = loop {
+        // The status comes second, so that it includes every stage that has ended.
+        let activity = pipeline.activity();
+        let status = pipeline.status();
+        if activity == Activity::Running {
+            last_running = Instant::now();
+        }
+        if end != RunEnd::Following || !shutdown.is_requested() {
+            last_unsignalled = Instant::now();
+        }
+        if activity == Activity::Ended
+            || matches!(status, PipelineStatus::Failed(_))
+            || last_running.elapsed() >= BLOCKED_WAIT
+            || last_unsignalled.elapsed() >= SHUTDOWN_WAIT
+        {
+            break status;
+        }
+        keep_alive();
+        tokio::time::sleep(CHECK_INTERVAL).await;
+    };
+
+    // Ctrl-C and service managers stop a whole pipeline, which is the normal end of follow mode.
+    // Moving back then would repeat all records after every restart.
+    let may_be_stopped = match &status {
+        PipelineStatus::Failed(failures) => failures.iter().any(|(_, it)| is_terminated(*it)),
+        PipelineStatus::Unknown => may_have_dropped,
+        PipelineStatus::Succeeded => shutdown.is_requested(),
+    };
+    if end == RunEnd::Following && may_be_stopped {
+        let signal = tokio::time::timeout(SIGNAL_GRACE, shutdown.clone().wait()).await;
+        if signal.is_ok() {
+            return Processed::AllRead;
+        }
+    }
+
+    match status {
+        PipelineStatus::Failed(failures) => {
+            let each: Vec<String> = failures
+                .iter()
+                .map(|(program, status)| format!("'{program}' ended with {status}"))
+                .collect();
+            Processed::Nothing(format!("the reader of stdout failed: {}", each.join(", ")))
+        }
+        PipelineStatus::Unknown if may_have_dropped => Processed::Nothing(
+            "the reader closed stdout early, and its exit status is unknown".to_owned(),
+        ),
+        PipelineStatus::Succeeded if may_have_dropped => Processed::BeforeLastRead,
+        PipelineStatus::Unknown | PipelineStatus::Succeeded => Processed::AllRead,
+    }
+}
