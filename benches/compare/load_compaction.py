@@ -54,7 +54,7 @@ def compaction(target: Target) -> Iterator[Turn]:
             log_bytes = target.stored_bytes(client.topic)
             meter.load_page_cache(target.segments(client.topic))
             with target.measure_brokers(log_bytes, log_bytes / 4) as sample:
-                target.klog("topic", "config", "set", client.topic, "cleanup.policy=compact")
+                target.klog("topic", "config", "set", client.topic, "cleanup.policy=compact", "-y")
                 meter.wait_until(lambda: is_removed(client, last_obsolete), "compaction", 60 + log_bytes / 1e7)
                 meter.settle(target.server.pids)  # includes deleting the old segments
             kept = target.klog("consume", client.topic, "-o", "start", "-e", "-f", r"%o\n").split()

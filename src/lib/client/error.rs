@@ -216,6 +216,18 @@ pub enum ClientError {
     /// [`ClientError::code`] and [`ClientError::is_retriable`] use the wrapped error.
     #[error("{0}; the change may still have been applied")]
     Unsure(Box<ClientError>),
+    /// A change of a group's offsets was not retried, because it would have undone a newer commit.
+    /// See [`Admin::expecting`](super::Admin::expecting).
+    #[error(
+        "group '{group}' committed an offset in {tp} during the change, so the request was not \
+         retried; an earlier attempt may have been applied"
+    )]
+    NewerCommit {
+        /// The group id.
+        group: String,
+        /// The partition of the commit.
+        tp: TopicPartition,
+    },
     /// The producer or consumer was closed.
     #[error("the {0} is closed")]
     Closed(&'static str),
@@ -436,6 +448,9 @@ impl ClientError {
                 reason: Box::new(reason.duplicate()),
             },
             ClientError::Unsure(reason) => ClientError::Unsure(Box::new(reason.duplicate())),
+            ClientError::NewerCommit { group, tp } => {
+                ClientError::NewerCommit { group: group.clone(), tp: tp.clone() }
+            }
             ClientError::Closed(what) => ClientError::Closed(what),
         }
     }

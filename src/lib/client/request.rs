@@ -63,6 +63,13 @@ pub(crate) struct RequestBuilder<'a, R: ApiRequest> {
     target: Target<'a>,
     options: Options,
     exchange: TypedExchange<'a, R>,
+    precondition: Option<&'a dyn Precondition>,
+}
+
+/// What must still hold for a request to be sent again.
+pub(crate) trait Precondition: Sync {
+    /// Fails if the request must not be repeated.
+    fn check(&self) -> BoxFuture<'_, Result<(), ClientError>>;
 }
 
 #[derive(Clone, Copy)]
@@ -104,6 +111,8 @@ struct Call<'a> {
     target: Target<'a>,
     options: Options,
     exchange: &'a dyn Exchange,
+    precondition: Option<&'a dyn Precondition>,
+    is_retry: AtomicBool,
     in_doubt: AtomicBool,
 }
 
@@ -114,7 +123,8 @@ impl Client {
         request: &'a R,
     ) -> RequestBuilder<'a, R> {
         let exchange = TypedExchange { request, error_code: |_| 0, response: Mutex::new(None) };
-        RequestBuilder { client: self, target, options: Options::new(target), exchange }
+        let options = Options::new(target);
+        RequestBuilder { client: self, target, options, exchange, precondition: None }
     }
 }
 
@@ -137,7 +147,7 @@ impl Options {
     }
 }
 
-impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
+impl<'a, R: ApiRequest<Response: Send> + Sync> RequestBuilder<'a, R> {
     pub fn class(mut self, class: ConnectionClass) -> Self {
         self.options.class = class;
         self
@@ -192,6 +202,12 @@ impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
         self
     }
 
+    /// Checks `precondition` before every attempt but the first.
+    pub fn retry_if(mut self, precondition: &'a dyn Precondition) -> Self {
+        self.precondition = Some(precondition);
+        self
+    }
+
     pub async fn send(self) -> Result<R::Response, ClientError> {
         self.send_tracked().await.result
     }
@@ -199,7 +215,8 @@ impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
     /// Like [`Self::send`], and also returns whether an attempt is in doubt.
     pub async fn send_tracked(self) -> Outcome<R::Response> {
         let Outcome { result, in_doubt } =
-            Call::run(self.client, self.target, self.options, &self.exchange).await;
+            Call::run(self.client, self.target, self.options, &self.exchange, self.precondition)
+                .await;
         let response = lock(&self.exchange.response).take();
         Outcome {
             result: result.map(|()| response.expect("a successful attempt stores its response")),
@@ -232,9 +249,18 @@ impl<'a> Call<'a> {
         target: Target<'a>,
         options: Options,
         exchange: &'a dyn Exchange,
+        precondition: Option<&'a dyn Precondition>,
     ) -> BoxFuture<'a, Outcome<()>> {
         Box::pin(async move {
-            let call = Call { client, target, options, exchange, in_doubt: AtomicBool::new(false) };
+            let call = Call {
+                client,
+                target,
+                options,
+                exchange,
+                precondition,
+                is_retry: AtomicBool::new(false),
+                in_doubt: AtomicBool::new(false),
+            };
             let result = if options.retries {
                 client.retry(call.api_name(), || call.attempt()).await
             } else {
@@ -255,6 +281,11 @@ impl<'a> Call<'a> {
     }
 
     async fn attempt(&self) -> Result<(), ClientError> {
+        let is_retry = self.is_retry.swap(true, Ordering::Relaxed);
+        if is_retry && let Some(precondition) = self.precondition {
+            precondition.check().await?;
+        }
+
         let was_in_doubt = self.in_doubt.load(Ordering::Relaxed);
         match self.target {
             Target::Any if self.options.is_hedged => {

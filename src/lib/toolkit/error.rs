@@ -47,6 +47,18 @@ pub enum ToolErrorKind {
     MirrorLoop,
     /// Copying would overwrite a schema in the target's registry.
     SchemaConflict,
+    /// The target would delete records that the source keeps, or replace their timestamps.
+    LossyTarget,
+    /// A record is older than the retention of the topic that it would be written to.
+    RecordExpired,
+    /// Records did not become readable in time, as behind an open transaction.
+    Unreadable,
+    /// The change would break a service that keeps its state in the topic.
+    StateTopic,
+    /// An offset is past the end of the log.
+    OffsetPastEnd,
+    /// A named group does not exist.
+    UnknownGroup,
     /// No selected topic can be mirrored any more.
     NoTopicsLeft,
     /// The producer rejected a record before sending it.

@@ -200,14 +200,15 @@ pub async fn describe(
 }
 
 /// Finds the groups that have offsets, an assignment or a subscription in each topic. Warns about
-/// groups that cannot be checked.
+/// groups that cannot be checked, and also returns whether there were none.
 pub async fn readers(
     client: &Client,
     topics: &[TopicName],
     reporter: &dyn Reporter,
-) -> Result<Vec<TopicReader>, ClientError> {
+) -> Result<(Vec<TopicReader>, bool), ClientError> {
     let admin = client.admin();
     let (listed, errors) = admin.list_groups().await?;
+    let mut is_complete = errors.is_empty();
     for (broker, error) in errors {
         reporter.warn(&format!("cannot list the groups of broker {broker}: {error}"));
     }
@@ -219,7 +220,8 @@ pub async fn readers(
         match group {
             Ok(group) => groups.push(group.limited_to(topics)),
             Err(error) => {
-                reporter.warn(&format!("cannot tell which topics group '{name}' reads: {error}"))
+                is_complete = false;
+                reporter.warn(&format!("cannot tell which topics group '{name}' reads: {error}"));
             }
         }
     }
@@ -245,7 +247,7 @@ pub async fn readers(
         }
     }
     readers.sort_by(|a, b| a.topic.cmp(&b.topic));
-    Ok(readers)
+    Ok((readers, is_complete))
 }
 
 /// Returns [`GroupState::committed`]. Unlike [`GroupState::fetch`], it works if the members use

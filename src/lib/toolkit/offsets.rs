@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::client::{Admin, Client, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
+use crate::client::{
+    Admin, Client, ClientError, Consumer, ErrorCode, Fetched, Isolation, OffsetSpec,
+};
 use crate::toolkit::Reporter;
 use crate::toolkit::format::offset_expr::OffsetExpr;
 use crate::types::{
@@ -42,6 +44,17 @@ pub async fn list_partitions(
         tps.push(tp(index));
     }
     Ok(tps)
+}
+
+/// Returns whether an error means that the topic was deleted.
+pub(super) fn is_unknown_topic(error: &ClientError) -> bool {
+    let by_code = matches!(
+        error.code(),
+        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+    );
+    // A partition disappears only if its topic was recreated.
+    by_code
+        || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
 }
 
 /// The start and end offsets of a set of partitions.

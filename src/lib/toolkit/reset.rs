@@ -134,29 +134,9 @@ impl ResetPlan {
             }
             None => sources.keys().cloned().collect(),
         };
-        let mut ends = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?;
-
-        // An unavailable partition is optional if it was not selected and the group has never used
-        // it.
-        for (_, error) in ends.failed.extract_if(.., |(tp, _)| {
-            topics.is_empty() && is_position && !committed.contains_key(tp)
-        }) {
-            reporter.warn(&format!("{error}; skipping this partition"));
-        }
-
-        let ends = ends.require_all()?;
-        // The likely causes are a timestamp without its @, and offsets from another cluster.
-        let beyond: Vec<_> = ends
-            .end_offsets()
-            .filter(|(tp, end)| target.literal(tp) > Some(*end))
-            .map(|(tp, _)| tp)
-            .collect();
-        if !beyond.is_empty() {
-            reporter.warn(&format!(
-                "the offset is past the end of the log, so the group will skip all records in: {}",
-                list_of(beyond)
-            ));
-        }
+        let ends =
+            Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?.require_all()?;
+        reject_past_end(&group, target, &ends)?;
 
         let offsets: GroupOffsets = if let ResetTarget::Offset(expr) = target {
             offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect_map()
@@ -211,6 +191,7 @@ impl ResetPlan {
     ) -> Result<CommitResults, ClientError> {
         let group = &self.group.info.group;
         let committed = &self.group.committed;
+        let admin = admin.clone().expecting(committed.clone());
         if self.group.info.kind == GroupKind::Share {
             return admin
                 .alter_share_group_offsets(group, &Vec::from_iter(self.offsets.clone()))
@@ -295,6 +276,30 @@ fn require_inactive(info: &GroupInfo) -> Result<(), ToolError> {
         ))
         .hint("stop the application first")),
     }
+}
+
+/// Fails if an offset past the end of the log would make the group skip records. The likely causes
+/// are a timestamp without its @, and offsets from another cluster.
+fn reject_past_end(
+    group: &GroupState,
+    target: &ResetTarget,
+    ends: &Watermarks,
+) -> Result<(), ToolError> {
+    let skips_records = |tp: &&TopicPartition| {
+        let Some((start, end)) = ends.of(tp) else { return false };
+        let unread_from = group.committed.get(tp).map_or(start, |at| at.offset.max(start));
+        target.literal(tp) > Some(end) && unread_from < end
+    };
+    let skipped: Vec<_> = ends.partitions().filter(skips_records).collect();
+    if skipped.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "the offset is past the end of the log, so the group would skip all records in: {}",
+        list_of(skipped)
+    );
+    Err(ToolError::new(ToolErrorKind::OffsetPastEnd, message)
+        .hint("use --to latest to skip them, select partitions with -t, or write a time as @TIME"))
 }
 
 /// Returns the partitions to reset, or `None` if the target's own offsets select them.

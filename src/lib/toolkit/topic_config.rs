@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::client::{
-    AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource,
-    ConfigSynonym, NewTopic, TopicInfo, concurrently,
+    AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, concurrently,
 };
 use crate::config::{Layers, Scope, Settings, items};
-use crate::toolkit::{Endpoint, Reporter};
+use crate::toolkit::Endpoint;
 use crate::types::{CollectMap as _, TopicName};
 
 /// The timeout for configs that are needed only for a warning. A hung broker must not block the
@@ -21,42 +20,43 @@ const COMPACTION_CONFIGS: [&str; 3] =
     ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
 pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
 
-/// Returns a topic definition with the name, partition count and config overrides of `topic`. Warns
-/// if the broker cannot describe configs.
-pub async fn new_topic_like(
-    client: &Client,
-    topic: &TopicInfo,
-    reporter: &dyn Reporter,
-) -> Result<NewTopic, ClientError> {
-    let configs = match fetch_overrides(client, &topic.name).await {
-        Err(error) if error.is_unsupported() => {
-            reporter.warn(&format!(
-                "the configs of topic '{}' are not copied, so check the target's retention: \
-                 {error}",
-                topic.name
-            ));
-            BTreeMap::new()
-        }
-        configs => configs?,
-    };
-    Ok(NewTopic {
-        name: topic.name.to_string(),
-        partitions: i32::try_from(topic.partitions.len()).ok(),
-        configs,
-        ..NewTopic::default()
-    })
+/// Topic configs by name.
+pub type Configs = BTreeMap<String, String>;
+
+/// Returns the effective values of `entries`.
+pub fn effective(entries: &[ConfigEntry]) -> Configs {
+    entries
+        .iter()
+        .filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?)))
+        .collect_map()
 }
 
-/// Fetches the topic-level config overrides.
-pub(super) async fn fetch_overrides(
-    client: &Client,
-    topic: &TopicName,
-) -> Result<BTreeMap<String, String>, ClientError> {
-    Ok(overrides(&client.admin().topic_configs(topic.as_str()).await?))
+/// Returns the effective values after these changes of the topic. A value that the broker does not
+/// report in advance counts as the one that retains least.
+pub fn effective_after(entries: &[ConfigEntry], changes: &[AlterConfig]) -> Configs {
+    let mut configs = effective(entries);
+    for AlterConfig { name, op } in changes {
+        let entry = entries.iter().find(|entry| entry.name == *name);
+        let value = match op {
+            AlterOp::Set(value) => Some(value.clone()),
+            AlterOp::Delete | AlterOp::Append(_) | AlterOp::Subtract(_) => {
+                entry.and_then(|entry| value_after(entry, op))
+            }
+        };
+        match value {
+            Some(value) => configs.insert(name.clone(), value),
+            None if name == CLEANUP_POLICY => {
+                configs.insert(name.clone(), "compact,delete".to_owned())
+            }
+            None if affects_retention(name) => configs.insert(name.clone(), "0".to_owned()),
+            None => configs.remove(name),
+        };
+    }
+    configs
 }
 
 /// Returns the topic-level overrides among `all`.
-pub(super) fn overrides(all: &[ConfigEntry]) -> BTreeMap<String, String> {
+pub fn overrides(all: &[ConfigEntry]) -> Configs {
     let own = all.iter().filter(|entry| entry.source == ConfigSource::Topic);
     own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect_map()
 }
@@ -132,7 +132,7 @@ fn acts_under(policy: &str, name: &str) -> bool {
 }
 
 /// A negative limit means unlimited.
-fn is_lower_limit(value: &str, other: &str) -> bool {
+pub(super) fn is_lower_limit(value: &str, other: &str) -> bool {
     let limit = |text: &str| {
         text.trim()
             .parse::<i64>()
@@ -201,6 +201,16 @@ pub fn lowers_retention(
     change: &AlterConfig,
     source: ConfigSource,
 ) -> bool {
+    lowered_default(entries, change, source).is_some()
+}
+
+/// Like [`lowers_retention`], and returns the topic config whose default changes with its new
+/// value.
+pub fn lowered_default(
+    entries: &[ConfigEntry],
+    change: &AlterConfig,
+    source: ConfigSource,
+) -> Option<(String, String)> {
     let fallbacks: &[&str] = if change.name == "log.retention.ms" {
         &["log.retention.minutes", "log.retention.hours"]
     } else {
@@ -219,12 +229,15 @@ pub fn lowers_retention(
             synonyms.find(|synonym| synonym.source != source).and_then(synonym_as_topic_value)
         }
     };
-    let topic_config =
-        change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
+    let name =
+        change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."))?;
+    let new = new?;
     // Assume compaction, because any topic may be compacted.
-    topic_config
-        .zip(new.zip(old))
-        .is_some_and(|(name, (new, old))| retains_less("compact", name, &new, &old))
+    let is_lower = match old {
+        Some(old) => retains_less("compact", name, &new, &old),
+        None => entries.is_empty() && affects_retention(name),
+    };
+    is_lower.then(|| (name.to_owned(), new))
 }
 
 /// Converts a broker config value to its topic equivalent, turning hours and minutes into

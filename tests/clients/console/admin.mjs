@@ -85,7 +85,7 @@ export async function adminChecks({ origin, prefix }) {
     await confirmAndLoad("Purge records", () => produce(topic, [{ key: "late", value: "" }]));
     assert.deepEqual(keys(), ["late"]);
 
-    klog(`topic config set ${topic} cleanup.policy=compact`);
+    klog(`topic config set ${topic} cleanup.policy=compact -y`);
     await follow("Manage");
     await eventually(async () => {
       await press("Purge records");

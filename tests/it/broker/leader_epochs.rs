@@ -59,7 +59,17 @@ fn consumers_get_no_empty_epoch_start_batches_from_a_compacted_log() {
     let write = |node: &Node, record: &str, time: &str| {
         ok(
             node,
-            &["produce", "t", "-K", ":", "--timestamp", time, "-X", "enable.idempotence=false"],
+            &[
+                "produce",
+                "t",
+                "-K",
+                ":",
+                "--allow-expired",
+                "--timestamp",
+                time,
+                "-X",
+                "enable.idempotence=false",
+            ],
             record.as_bytes(),
         );
     };
@@ -70,7 +80,7 @@ fn consumers_get_no_empty_epoch_start_batches_from_a_compacted_log() {
         records.iter().for_each(|record| write(&node, record, "1"));
     }
     write(&node, "c:9", "5000");
-    ok(&node, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
+    ok(&node, &["topic", "config", "set", "t", "cleanup.policy=compact", "-y"], b"");
     until("it is compacted", TEST_TIMEOUT, || {
         (ok(&node, &["consume", "t", "-e"], b"") == b"0\n5\n8\n9\n").then_some(())
     });
@@ -87,7 +97,7 @@ fn consumers_get_no_empty_epoch_start_batches_from_a_compacted_log() {
     };
     check(&node);
     // The empty batches stay hidden after compaction is turned off.
-    ok(&node, &["topic", "config", "set", "t", "cleanup.policy=delete"], b"");
+    ok(&node, &["topic", "config", "set", "t", "cleanup.policy=delete", "-y"], b"");
     node.stop();
     check(&open());
 }

@@ -44,7 +44,11 @@ fn produce_orders(node: &Node, count: u64) {
         });
         format!("{record}\n")
     };
-    ok(node, &["produce", "orders", "-J"], String::from_iter((0..count).map(record)).as_bytes());
+    ok(
+        node,
+        &["produce", "orders", "-J", "--allow-expired"],
+        String::from_iter((0..count).map(record)).as_bytes(),
+    );
 }
 
 #[track_caller]

@@ -30,7 +30,7 @@ fn produce_at_times(node: &Node, partition: &str, times: &[u32]) {
         let input = format!("{time}\n");
         ok(
             node,
-            &["produce", "t", "-p", partition, "--timestamp", &time.to_string()],
+            &["produce", "t", "-p", partition, "--allow-expired", "--timestamp", &time.to_string()],
             input.as_bytes(),
         );
     }

@@ -287,7 +287,7 @@ fn tail_end_offsets_do_not_apply_to_a_recreated_topic() {
     let proxy = ProxiedNode::start();
     let node = &proxy.node;
     ok(node, &["topic", "create", "t", "-p", "3"], b"");
-    ok(node, &["produce", "t", "-p", "1", "--timestamp", "1"], b"old\n");
+    ok(node, &["produce", "t", "-p", "1", "--allow-expired", "--timestamp", "1"], b"old\n");
     ok(node, &["produce", "t", "-p", "0"], lines(1..=30_000).as_bytes());
     let mut consumer = ConsumeProcess::start(
         node,

@@ -18,7 +18,7 @@ fn read_three(node: &Node) {
     for number in 1..=10 {
         ok(
             node,
-            &["produce", "t", "--timestamp", &(number * 10).to_string()],
+            &["produce", "t", "--allow-expired", "--timestamp", &(number * 10).to_string()],
             lines(number..=number).as_bytes(),
         );
     }

@@ -623,18 +623,19 @@ fn failed_lookup_of_the_target_retention_is_retried() {
     ok(&proxy.node, &["topic", "create", "archive", "-c", "retention.ms=-1"], b"");
     ok(&proxy.node, &["topic", "create", "week"], b"");
     ok(&proxy.node, &["produce", "archive", "--timestamp", "2020-01-31T00:00Z"], b"old\n");
-    let has_failed = AtomicBool::new(false);
+    // The check of the target's configs and the prefetch of its retention both fail.
+    let lookups_count = std::sync::atomic::AtomicUsize::new(0);
     proxy.mock_with(move |requested: DescribeConfigsRequest| {
         let results = vec![ResponseResult {
             error_code: ErrorCode::UnknownServerError.code(),
             ..Default::default()
         }];
         let fails = requested.resources[0].resource_name == "week"
-            && !has_failed.swap(true, Ordering::Relaxed);
+            && lookups_count.fetch_add(1, Ordering::Relaxed) < 2;
         fails.then(|| DescribeConfigsResponse { results, ..Default::default() })
     });
     let (code, message) = run_proxied(&proxy, "topic copy archive week --append", b"");
-    assert!(code == Some(0) && message.contains("may soon delete"), "{message}");
+    assert!(code == Some(1) && message.contains("has retention.ms=604800000"), "{message}");
 }
 
 #[test]

@@ -122,6 +122,9 @@ fn commands_report_offline_partitions_and_coordinators() {
     sandbox
         .run("group list --names")
         .assert_failure(1, &["cannot list the groups coordinated by broker 3"]);
+    sandbox
+        .run("topic describe t --groups")
+        .assert_failure(1, &["cannot list the groups of broker 3"]);
     assert!(
         sandbox
             .run("topic describe t --health under-min-isr --no-headers")

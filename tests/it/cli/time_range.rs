@@ -27,7 +27,8 @@ fn node_with(hours: impl IntoIterator<Item = i64>, flags: &[&str]) -> Node {
     ok(
         &node,
         &[
-            &["produce", "t", "--input", "json", "--key-field", "id", "--timestamp-field", "at"],
+            &["produce", "t", "--input", "json", "--key-field", "id", "--timestamp-field", "at"][..],
+            &["--allow-expired"],
             flags,
         ]
         .concat(),
@@ -68,7 +69,7 @@ fn the_search_for_late_records_ends_after_100_000_newer_ones() {
     for (key, hour, count) in [("h9", 9, 100_000), ("h2", 2, 1), ("h9", 9, 100_001), ("h3", 3, 1)] {
         ok(
             &node,
-            &["produce", "t", "-k", key, "--timestamp", &ms(hour).to_string()],
+            &["produce", "t", "-k", key, "--allow-expired", "--timestamp", &ms(hour).to_string()],
             &b"\n".repeat(count),
         );
     }

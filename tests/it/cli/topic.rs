@@ -96,7 +96,7 @@ fn pruning_a_retention_config_requires_confirmation() {
         .assert_failure(1, &["Reduce retention of ever,keyed, which"]);
     let planned = sandbox.run("topic config unset short retention.ms --dry-run").assert_success();
     assert!(
-        planned.stdout.contains("\t7200000") && !planned.stderr.contains("might delete"),
+        planned.stdout.contains("\t7200000") && !planned.stderr.contains("would prompt"),
         "{}{}",
         planned.stdout,
         planned.stderr
@@ -184,7 +184,7 @@ fn copy_preserves_every_byte() {
         ("0", r#"{"key":"k","value":null,"headers":[],"timestamp":2}"#),
         ("1", r#"{"key_b64":"/wA=","value":"x","headers":[],"timestamp":3}"#),
     ] {
-        ok(&node, &["produce", "a", "-J", "-p", partition], line.as_bytes());
+        ok(&node, &["produce", "a", "-J", "--allow-expired", "-p", partition], line.as_bytes());
     }
     ok(&node, &["topic", "copy", "a", "b"], b"");
     let shown = |topic: &str| {
@@ -596,17 +596,14 @@ fn grow_and_copy_use_the_target_replication_factor_during_reassignment() {
 #[test]
 fn cluster_wide_config_change_warns_about_overrides_and_retention() {
     let sandbox = Sandbox::with_nodes(2);
+    sandbox.run("topic create t -r 2").assert_success();
+    sandbox.produce("t --timestamp -8d --allow-expired", "1\n");
     let warns = |words: &str| {
-        sandbox
-            .run(&format!("config {words}"))
-            .assert_success()
-            .stderr
-            .contains("may delete existing records")
+        let planned = sandbox.run(&format!("config {words} --dry-run")).assert_success();
+        sandbox.run(&format!("config {words} -y")).assert_success();
+        planned.stderr.contains("would delete existing records of 1 topic (t)")
     };
-    assert!(
-        !warns("set log.retention.ms=-1 --dry-run")
-            && warns("set log.retention.ms=3000 --broker 2")
-    );
+    assert!(warns("set log.retention.ms=3000 --broker 2"));
     until("it is known", TEST_TIMEOUT, || {
         sandbox.run("config get --broker 2").assert_success().stdout.contains("3000").then_some(())
     });

@@ -400,7 +400,6 @@ fn append_during(to: &mut RawConnection, meanwhile: impl FnOnce()) -> ErrorCode 
 fn optional_config_lookups_do_not_block_commands() {
     for words in [
         "config set log.retention.ms=1000000",
-        "produce t --timestamp 5",
         "produce t --acks 0",
         "topic create t -c retention.ms=1000",
     ] {
@@ -420,26 +419,24 @@ fn optional_config_lookups_do_not_block_commands() {
 
 #[test]
 fn copy_does_not_wait_for_the_target_retention_lookup() {
-    // Only the source's configs are required. Later lookups serve a warning.
-    for answered_count in 1..=3 {
-        let proxy = ProxiedNode::start();
-        crate::support::cli::ok(&proxy.node, &["produce", "t"], b"x\n");
-        (0..answered_count).for_each(|_| proxy.before(ApiKey::DescribeConfigs, |_, _| ()));
-        let _held = proxy.hold_next(ApiKey::DescribeConfigs);
-        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args([
-            "topic",
-            "copy",
-            "t",
-            "u",
-            "-b",
-            &proxy.address,
-            "-X",
-            "request.timeout.ms=60000",
-        ]);
-        command.timeout(PROMPT_TIMEOUT).assert().success();
-        assert!(proxy.all_hooks_ran(), "{answered_count}");
-    }
+    // Only the source's configs are required, unless a record is old.
+    let proxy = ProxiedNode::start();
+    crate::support::cli::ok(&proxy.node, &["produce", "t"], b"x\n");
+    proxy.before(ApiKey::DescribeConfigs, |_, _| ());
+    let _held = proxy.hold_next(ApiKey::DescribeConfigs);
+    let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args([
+        "topic",
+        "copy",
+        "t",
+        "u",
+        "-b",
+        &proxy.address,
+        "-X",
+        "request.timeout.ms=60000",
+    ]);
+    command.timeout(PROMPT_TIMEOUT).assert().success();
+    assert!(proxy.all_hooks_ran());
 }
 
 #[test]

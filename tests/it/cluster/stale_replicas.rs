@@ -294,10 +294,10 @@ fn an_outage_does_not_force_a_rebuild() {
 fn a_follower_deletes_only_what_its_leader_has_deleted() {
     let cluster = start_cluster("", "");
     put(&cluster, "kept:1");
-    cluster.sandbox.run("config set log.retention.ms=1 --broker 1").assert_success();
+    cluster.sandbox.run("config set log.retention.ms=1 --broker 1 -y").assert_success();
     wait_for_retention_on(&cluster, 1);
     assert!(holds(&cluster, 1, "kept"));
-    cluster.sandbox.run("topic config set t retention.ms=1").assert_success();
+    cluster.sandbox.run("topic config set t retention.ms=1 -y").assert_success();
     until("every replica deletes the record", TEST_TIMEOUT, || {
         (1..=3).all(|node| !holds(&cluster, node, "kept")).then_some(())
     });
@@ -322,7 +322,7 @@ fn a_leader_whose_clock_jumps_ahead_deletes_nothing() {
     assert!(!cluster.sandbox.cluster("logs 1").stdout.contains("clock_skew"));
     fs::remove_file(skew_flag(&cluster)).unwrap();
     wait_for_log(&cluster, 3, "clock_corrected");
-    cluster.sandbox.run("topic config set t retention.ms=1").assert_success();
+    cluster.sandbox.run("topic config set t retention.ms=1 -y").assert_success();
     until("retention resumes", TEST_TIMEOUT, || (!holds(&cluster, 3, "kept")).then_some(()));
 }
 
@@ -352,7 +352,7 @@ fn a_node_that_starts_with_a_fast_clock_stamps_and_expires_by_the_cluster_time()
         .sandbox
         .run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime")
         .assert_success();
-    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
+    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1 -y").assert_success();
     cluster.sandbox.produce("own", "before");
     fs::write(skew_flag(&cluster), "").unwrap();
     restart_node_3_with_skew(&cluster, 8);
@@ -373,7 +373,7 @@ fn without_a_majority_of_clocks_a_slow_node_serves_and_expires_nothing() {
         .sandbox
         .run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime")
         .assert_success();
-    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
+    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1 -y").assert_success();
     cluster.sandbox.cluster("stop 2").assert_success();
     fs::write(skew_flag(&cluster), "").unwrap();
     restart_node_3_with_skew(&cluster, -8);

@@ -1,3 +1,4 @@
 //! The HTML of `klog console`. `tests/clients/console` tests it in a browser.
 
 mod dead_letters;
+mod topics;

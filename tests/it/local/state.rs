@@ -435,7 +435,7 @@ fn compact_and_expire_finish_on_every_replica() {
             .contains("min.compaction.lag.ms")
     );
     assert_eq!(keys(), "tea,milk,tea,milk,");
-    stdout(&sandbox, "topic config set prices min.compaction.lag.ms=0 delete.retention.ms=0");
+    stdout(&sandbox, "topic config set prices min.compaction.lag.ms=0 delete.retention.ms=0 -y");
     assert_eq!(
         sandbox.run("topic compact prices --json").assert_success().json()["replicas"]
             .as_array()
@@ -462,7 +462,7 @@ fn compact_and_expire_finish_on_every_replica() {
     stdout(&sandbox, "topic expire events");
     sandbox.produce("events", "recent\n");
     assert_eq!(stored(&sandbox, "events", "ancient"), [true; 3]);
-    stdout(&sandbox, "topic config set events retention.ms=3600000");
+    stdout(&sandbox, "topic config set events retention.ms=3600000 -y");
     stdout(&sandbox, "topic expire events");
     assert_eq!(
         (stored(&sandbox, "events", "ancient"), stdout(&sandbox, "consume events -e")),

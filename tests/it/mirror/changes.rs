@@ -78,7 +78,7 @@ fn following_mirror_survives_records_that_precede_their_config_change() {
     let large = "x".repeat(3000) + "\n";
     for (change, key, line) in [
         ("set t max.message.bytes=9000", &["-k", "other"][..], &large[..]),
-        ("unset t cleanup.policy", &[], "2\n"),
+        ("unset t cleanup.policy -y", &[], "2\n"),
     ] {
         mirror.while_stopped(|| {
             ok(
@@ -93,7 +93,7 @@ fn following_mirror_survives_records_that_precede_their_config_change() {
     }
     // A rejection caused by the target's own config is fatal.
     ok(&to, &["topic", "config", "set", "t", "message.timestamp.before.max.ms=1000"], b"");
-    ok(&from, &["produce", "t", "--timestamp", "1000"], b"3\n");
+    ok(&from, &["produce", "t", "--timestamp", "-1h"], b"3\n");
     mirror.expect_stderr("offset 3 was not written");
     assert_eq!(until("it ends", TEST_TIMEOUT, || mirror.child.try_wait().unwrap()).code(), Some(1));
     check(&to, &["consume", "t", "-e"], &all);
@@ -140,7 +140,7 @@ fn rejected_record_causes_no_gap_or_duplicates() {
                 input.as_bytes(),
             );
         }
-        let mirror = ["mirror", from.address(), to.address()];
+        let mirror = ["mirror", from.address(), to.address(), "--allow-loss"];
         for _ in 0..2 {
             let output = klog(&to, &mirror, b"");
             assert!(
@@ -151,7 +151,15 @@ fn rejected_record_causes_no_gap_or_duplicates() {
         }
         ok(
             &to,
-            &["topic", "config", "set", "t", "max.message.bytes=9000", "cleanup.policy=delete"],
+            &[
+                "topic",
+                "config",
+                "set",
+                "t",
+                "max.message.bytes=9000",
+                "cleanup.policy=delete",
+                "-y",
+            ],
             b"",
         );
         ok(&to, &mirror, b"");
@@ -190,7 +198,7 @@ fn unknown_group_name_is_reported() {
     );
     let message = String::from_utf8_lossy(&output.stderr);
     assert!(
-        output.status.success()
+        output.status.code() == Some(1)
             && message.matches("no group").count() == 1
             && message.contains("matches 'biling'"),
         "{message}"
@@ -238,9 +246,9 @@ fn configs_of_a_deleted_topic_do_not_carry_over_to_the_recreated_one() {
     check(&to, &get, "cleanup.policy\tdelete\tdefault\nmax.message.bytes\t5000\ttopic\n");
     drop(mirror);
     // A new run cannot know who set the config.
-    ok(&to, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
+    ok(&to, &["topic", "config", "set", "t", "cleanup.policy=compact", "-y"], b"");
     MirrorProcess::start(from.address(), &to)
-        .expect_stderr("topic 't' has cleanup.policy=compact in the target and retains less");
+        .expect_stderr("the target has cleanup.policy=compact and would delete records");
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn following_mirror_propagates_set_and_unset_configs() {
     until("it follows", TEST_TIMEOUT, || {
         (klog(&to, &["consume", "t", "-e"], b"").stdout == b"x\n").then_some(())
     });
-    ok(&from, &["topic", "config", "set", "t", "retention.ms=7"], b"");
+    ok(&from, &["topic", "config", "set", "t", "retention.ms=7", "-y"], b"");
     shown("max.message.bytes\t5000\ttopic\nretention.ms\t7\ttopic\n");
     ok(&from, &["topic", "config", "unset", "t", "retention.ms"], b"");
     // A config that was set only in the target is kept.

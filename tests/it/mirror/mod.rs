@@ -5,4 +5,5 @@ mod configs;
 mod groups;
 mod loops;
 mod progress;
+mod retention;
 mod schemas;

@@ -97,3 +97,36 @@ fn an_empty_registry_is_filled_and_updated_until_it_diverges() {
     assert_exit(mirror(&a, &b, &[]), 1, "would overwrite schema id 3");
     check(&b, &["consume", "_schemas", "-e", "--grep", "k:theirs"], "");
 }
+
+#[test]
+fn topic_whose_schema_id_means_another_schema_in_the_target_is_not_mirrored() {
+    let a = start_node();
+    let b = start_node();
+    for (node, second) in [(&a, "int"), (&b, "long")] {
+        register(node, "same", "string");
+        register(node, "other", second);
+    }
+    let produce = |topic, subject, value: &str| {
+        ok(
+            &a,
+            &["produce", topic, "--value-schema", subject, "--registry", url(&a)],
+            value.as_bytes(),
+        );
+    };
+    produce("mixed", "same", "\"1\"\n");
+    produce("mixed", "other", "2\n");
+    produce("mixed", "same", "\"3\"\n");
+    produce("safe", "same", "\"1\"\n");
+    let decoded = |topic, registry: &Node, expected| {
+        check(&b, &["consume", topic, "-e", "-s", "auto", "--registry", url(registry)], expected);
+    };
+
+    for _ in 0..2 {
+        let output = mirror(&a, &b, &["-t", "mixed", "-t", "safe"]);
+        assert_exit(output, 1, "cannot mirror mixed-0 from offset 1: schema id 2");
+        decoded("mixed", &b, "1\n");
+        decoded("safe", &b, "1\n");
+    }
+    assert_exit(mirror(&a, &b, &["-t", "mixed", "--keep-schema-ids"]), 0, "2 records");
+    decoded("mixed", &a, "1\n2\n3\n");
+}

@@ -251,7 +251,7 @@ fn corrupt_offset_index_hides_no_records() {
 fn corrupt_time_index_deletes_no_records() {
     let data = DataDir::after(|node| {
         ok(node, &["topic", "create", "old"], b"");
-        ok(node, &["produce", "old", "--timestamp", "1000"], b"goes\n");
+        ok(node, &["produce", "old", "--allow-expired", "--timestamp", "1000"], b"goes\n");
         (1..=5).for_each(|number| {
             drop(ok(node, &["produce", "t", "-k", &number.to_string()], &[b'x'; 400_000]))
         });
@@ -269,8 +269,9 @@ fn corrupt_time_index_deletes_no_records() {
 
 #[test]
 fn first_retention_check_follows_the_initial_task_delay() {
-    let data =
-        DataDir::after(|node| drop(ok(node, &["produce", "t", "--timestamp", "1000"], b"goes\n")));
+    let data = DataDir::after(|node| {
+        drop(ok(node, &["produce", "t", "--allow-expired", "--timestamp", "1000"], b"goes\n"))
+    });
     let node =
         data.start(&["log.retention.check.interval.ms=3600000", "log.initial.task.delay.ms=0"]);
     until("retention has run", TEST_TIMEOUT, || {

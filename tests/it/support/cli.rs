@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 use super::node::Node;
+use super::sandbox::CommandOutput;
 use super::wait::{TEST_TIMEOUT, until};
 
 pub fn klog(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
@@ -13,6 +14,24 @@ pub fn klog(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
         .write_stdin(input)
         .output()
         .unwrap()
+}
+
+/// Runs `klog` with the space-separated arguments in `words`.
+pub fn run_words(node: &Node, words: &str, input: &str) -> CommandOutput {
+    CommandOutput::from_output(&klog(node, &Vec::from_iter(words.split(' ')), input.as_bytes()))
+}
+
+/// Like [`run_words`], and returns the stdout of a success.
+#[track_caller]
+pub fn ok_words(node: &Node, words: &str, input: &str) -> String {
+    run_words(node, words, input).assert_success().stdout
+}
+
+/// Returns the effective value of a topic config.
+#[track_caller]
+pub fn topic_config(node: &Node, topic: &str, name: &str) -> String {
+    let row = ok_words(node, &format!("topic config get {topic} {name} --no-headers"), "");
+    row.split('\t').nth(1).unwrap().to_owned()
 }
 
 #[track_caller]

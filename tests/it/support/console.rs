@@ -28,13 +28,27 @@ impl Console {
 
     /// Returns the body of a successful response.
     pub fn get(&self, path: &str) -> String {
-        let mut stream = TcpStream::connect(&self.address).unwrap();
+        let (status, body) = self.send("GET", path, "");
+        assert_eq!(status, 200, "{body}");
+        body
+    }
+
+    /// Sends a request with a URL-encoded form, and returns the status and body of the response.
+    pub fn send(&self, method: &str, path: &str, form: &str) -> (u16, String) {
+        let address = &self.address;
+        let mut stream = TcpStream::connect(address).unwrap();
         let mut response = String::new();
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", self.address).unwrap();
+        write!(
+            stream,
+            "{method} {path} HTTP/1.0\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
+             Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n{form}",
+            form.len()
+        )
+        .unwrap();
         stream.read_to_string(&mut response).unwrap();
-        assert!(response.starts_with("HTTP/1.0 200"), "{response}");
-        response.split_once("\r\n\r\n").unwrap().1.to_owned()
+        let status = response.split(' ').nth(1).unwrap().parse().unwrap();
+        (status, response.split_once("\r\n\r\n").unwrap().1.to_owned())
     }
 }
 

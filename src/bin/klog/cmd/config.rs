@@ -3,23 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
-    AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, concurrently,
+    AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, TopicInfo, Topics,
+    concurrently,
 };
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, is_set_by, lowers_retention};
+use klog::toolkit::retention::LossCheck;
+use klog::toolkit::topic_config::{
+    Configs, DESCRIBE_TIMEOUT, effective, is_set_by, lowered_default, overrides,
+};
 use klog::types::{BrokerId, CollectMap as _};
 use serde::Serialize;
 
-use crate::args::{self, InvalidValue, KeyValue};
+use crate::args::{self, ConfirmArgs, InvalidValue, KeyValue};
 use crate::cmd::config_entry::{
     ConfigRow, assigned_values, display_value, note_ineffective_configs, source_name,
 };
+use crate::cmd::topic::confirm_or_preview;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::output::keys::NameKey;
-use crate::output::report::{Report, Row, or_dash};
+use crate::output::report::{Report, Row, count_of, list_of, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -39,9 +44,8 @@ struct SetArgs {
     /// Only this broker
     #[arg(long, value_name = "ID", value_parser = parse_broker)]
     broker: Option<BrokerId>,
-    /// Validate the change without making it
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 #[derive(clap::Args)]
@@ -52,9 +56,8 @@ struct UnsetArgs {
     /// Only this broker
     #[arg(long, value_name = "ID", value_parser = parse_broker)]
     broker: Option<BrokerId>,
-    /// Validate the change without making it
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 #[derive(Serialize)]
@@ -233,7 +236,8 @@ fn set_command() -> Subcommand {
     Subcommand::new("set", "Set dynamic broker configs", set)
         .details(
             "Without --broker, sets the cluster-wide default. Brokers reject configs that can \
-             only be set at startup.",
+             only be set at startup. A change asks for confirmation if it would delete existing \
+             records of topics that inherit the config.",
         )
         .examples(&[(
             "klog config set log.retention.ms=3600000 --broker 1",
@@ -334,13 +338,13 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         .into_iter()
         .map(|(name, value)| AlterConfig { name, op: AlterOp::Set(value) })
         .collect();
-    alter(ctx, args.broker, &changes, args.dry_run)
+    alter(ctx, args.broker, &changes, args.confirm)
 }
 
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
     let changes: Vec<_> =
         args.key.into_iter().map(|name| AlterConfig { name, op: AlterOp::Delete }).collect();
-    alter(ctx, args.broker, &changes, args.dry_run)
+    alter(ctx, args.broker, &changes, args.confirm)
 }
 
 /// Applies the changes atomically to one broker, or to the cluster-wide default.
@@ -348,9 +352,10 @@ fn alter(
     ctx: &Context,
     broker: Option<BrokerId>,
     changes: &[AlterConfig],
-    dry_run: bool,
+    confirm: ConfirmArgs,
 ) -> anyhow::Result<()> {
     let out = ctx.out;
+    let ConfirmArgs { yes, dry_run } = confirm;
     let session = Session::open(ctx)?;
     let (resource, source) = match broker {
         Some(id) => (ConfigResource::broker(id), ConfigSource::Broker),
@@ -360,11 +365,24 @@ fn alter(
         ),
     };
     let before = fetch_configs(&session, broker);
-    session.block_on(session.client.admin().alter_configs(&resource, changes, dry_run)).map_err(
-        |error| {
+    let admin = session.client.admin();
+    let send = |validate_only| {
+        session.block_on(admin.alter_configs(&resource, changes, validate_only)).map_err(|error| {
             error::from_config_request(error, Some(ConfigScope::Broker), assigned_values(changes))
-        },
-    )?;
+        })
+    };
+
+    let lowered = lowered_defaults(&before, changes, source);
+    let may_ask = (dry_run || !yes) && !lowered.is_empty();
+    if may_ask || dry_run {
+        send(true)?;
+    }
+    if may_ask && let Some(question) = loss_question(&session, broker, &lowered)? {
+        confirm_or_preview(&session, &question, confirm, &BTreeSet::new())?;
+    }
+    if !dry_run {
+        send(false)?;
+    }
 
     // klog describes a config that it does not implement only once it is set.
     let is_new = |(name, _): (&str, &str)| {
@@ -386,7 +404,7 @@ fn alter(
             report.fail(NameKey { name: &change.name }, unknown_config(&change.name));
             continue;
         }
-        warn_about_effects(&before, change, source, out);
+        warn_about_overrides(&before, change, source, out);
         report.add(if is_noop {
             ChangeRow::not_set(broker, change)
         } else if dry_run {
@@ -419,32 +437,92 @@ fn fetch_configs(
         .collect_map()
 }
 
-/// Warns about brokers that override the changed config, and about changes that may delete records.
-/// `source` is the level being changed.
-fn warn_about_effects(
+/// Returns the topic defaults that would retain less on a broker, with their new values.
+fn lowered_defaults(
+    before: &BTreeMap<String, Vec<ConfigEntry>>,
+    changes: &[AlterConfig],
+    source: ConfigSource,
+) -> Configs {
+    let unknown = before.is_empty().then_some(&[][..]);
+    let mut lowered = Configs::new();
+    for entries in before.values().map(Vec::as_slice).chain(unknown) {
+        let reaching = changes.iter().filter(|it| own_override(entries, it, source).is_none());
+        lowered.extend(reaching.filter_map(|change| lowered_default(entries, change, source)));
+    }
+    lowered
+}
+
+/// Returns the question to ask if the `lowered` defaults would delete existing records, on one
+/// broker or on any.
+fn loss_question(
+    session: &Session,
+    broker: Option<BrokerId>,
+    lowered: &Configs,
+) -> anyhow::Result<Option<String>> {
+    const LISTED_MAX: usize = 10;
+    let cluster = session.block_on(session.client.metadata(Topics::All))?;
+    let admin = session.client.admin();
+    let loss = LossCheck::new(&session.client);
+    let loses_records = async |topic: &TopicInfo| {
+        let entries = admin.topic_configs(topic.name.as_str()).await.unwrap_or_default();
+        let own = overrides(&entries);
+        let mut before = effective(&entries);
+        let mut after = before.clone();
+        for (name, value) in lowered.iter().filter(|(name, _)| !own.contains_key(*name)) {
+            // The broker that described the topic may have this value already, unlike the others.
+            if before.get(name) == Some(value) {
+                before.remove(name);
+            }
+            after.insert(name.clone(), value.clone());
+        }
+        !loss.deleting_configs(topic, &before, &after).await.is_empty()
+    };
+
+    let is_on_broker = |topic: &&TopicInfo| {
+        broker.is_none_or(|id| topic.partitions.iter().any(|it| it.replicas.contains(&id)))
+    };
+    let topics: Vec<&TopicInfo> = cluster.topics.values().filter(is_on_broker).collect();
+    let results = session.block_on(concurrently(topics.iter().map(|topic| loses_records(topic))));
+    let affected: Vec<_> =
+        topics.iter().zip(results).filter(|(_, loses)| *loses).map(|(it, _)| &it.name).collect();
+    if affected.is_empty() {
+        return Ok(None);
+    }
+    let count = count_of(affected.len() as u64, "topic");
+    let names = list_of(affected.iter().take(LISTED_MAX));
+    let more = if affected.len() > LISTED_MAX { ",…" } else { "" };
+    Ok(Some(format!(
+        "The brokers would delete existing records of {count} ({names}{more}). Apply the change?"
+    )))
+}
+
+/// Returns a broker's own value that takes precedence over a change at the level `source`.
+fn own_override<'a>(
+    entries: &'a [ConfigEntry],
+    change: &AlterConfig,
+    source: ConfigSource,
+) -> Option<&'a ConfigEntry> {
+    entries.iter().find(|entry| {
+        entry.name == change.name && entry.source == ConfigSource::Broker && entry.source != source
+    })
+}
+
+/// Warns about brokers that override the changed config. `source` is the level being changed.
+fn warn_about_overrides(
     before: &BTreeMap<String, Vec<ConfigEntry>>,
     change: &AlterConfig,
     source: ConfigSource,
     out: Output,
 ) {
     let name = &change.name;
-    let mut may_delete = false;
     for (id, entries) in before {
-        match entries.iter().find(|entry| {
-            entry.name == *name && entry.source == ConfigSource::Broker && entry.source != source
-        }) {
-            Some(own) => out.warn(format!(
+        if let Some(own) = own_override(entries, change, source) {
+            out.warn(format!(
                 "broker {id} overrides this with {name}={}; remove the override with 'klog config \
                  unset {name} --broker {id}'",
                 display_value(own)
-            )),
-            None => may_delete |= lowers_retention(entries, change, source),
+            ));
         }
-    }
-    if may_delete {
-        out.info(format!(
-            "changing {name} may delete existing records in topics that do not override it"
-        ));
     }
 }
 
@@ -458,7 +536,6 @@ fn parse_broker(text: &str) -> Result<BrokerId, InvalidValue> {
 }
 
 fn brokers(session: &Session) -> anyhow::Result<Vec<ConfigResource>> {
-    let cluster =
-        session.block_on(session.client.admin().live_metadata(klog::client::Topics::None))?;
+    let cluster = session.block_on(session.client.admin().live_metadata(Topics::None))?;
     Ok(cluster.brokers.keys().map(|id| ConfigResource::broker(*id)).collect())
 }

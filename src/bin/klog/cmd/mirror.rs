@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::args::patterns;
 use crate::cmd::topic;
-use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS};
+use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS, SafetyArgs};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
@@ -56,9 +56,16 @@ struct MirrorArgs {
     name: Option<String>,
     /// Replication factor of new topics
     ///
-    /// Defaults to the target's default.replication.factor.
+    /// Defaults to the source's, as far as the target allows, and to at least the target's default.
     #[arg(long, value_name = "N")]
     replicas: Option<i16>,
+    #[command(flatten)]
+    safety: SafetyArgs,
+    /// Also copy records whose schema ids conflict
+    ///
+    /// Consumers must then decode them with the source's schema registry.
+    #[arg(long)]
+    keep_schema_ids: bool,
     /// Keep mirroring new records
     ///
     /// Waits if the source is unavailable. Topics deleted on the source are kept on the target.
@@ -136,11 +143,11 @@ pub fn command() -> Subcommand {
     Subcommand::new("mirror", "Copy topics, configs and group offsets to another cluster", run)
         .details(
             "Records:\nPartitions, keys, values, headers and timestamps are preserved, but \
-             offsets may differ. A target topic with message.timestamp.type=LogAppendTime \
-             overwrites timestamps. Records that the source deletes before they are mirrored are \
+             offsets may differ. Records that the source deletes before they are mirrored are \
              reported.\n\nConfigs:\nTopic config overrides are copied, and --follow also copies \
-             later changes and removals. The target keeps its other overrides and its defaults, \
-             with a warning if they retain less data. Configs that the target does not support \
+             later changes and removals. So is a default of the source, if the target's would \
+             delete or reject more. Configs that would replace or reject timestamps are not \
+             copied. The target keeps its other overrides. Configs that it does not support \
              are skipped with a warning. So is a retention, compaction lag or cleanup policy that \
              could delete records that the target topic held when the run started.\n\n\
              Resuming:\nProgress is committed to a consumer group on the source, and each run \
@@ -213,6 +220,9 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
         name: args.name.as_deref(),
         groups,
         replicas: args.replicas,
+        allows_loss: args.safety.allow_loss,
+        keeps_schema_ids: args.keep_schema_ids,
+        timeout: args.safety.wait.timeout(),
         follows,
         source_args: from.broker_flag(),
         target_args: to.broker_flag(),
@@ -275,6 +285,10 @@ fn select_topics(
 }
 
 fn print_skipped(error: &ToolError, follows: bool, out: Output) {
+    // A dry run lists the error in its plan.
+    if out.dry_run {
+        return;
+    }
     if !out.json {
         out.error(&error.into());
     } else if follows {

@@ -90,6 +90,8 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
             ))
         }
         ClientError::Unsure(reason) => from_client(reason, message),
+        ClientError::NewerCommit { .. } => failed("outdated")
+            .hint("check the offsets with 'klog group describe' before you run the command again"),
         ClientError::Closed(_) => failed("closed"),
     }
 }

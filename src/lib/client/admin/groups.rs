@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::recheck::{NoNewerCommit, OffsetsChange};
 use super::{
     Admin, BrokerErrors, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition,
 };
@@ -11,7 +12,8 @@ use crate::client::coordinator::is_coordinator_error;
 use crate::client::internal_topics::GROUPS_TOPIC;
 use crate::client::{Client, CoordinatorKey, Effect, Outcome, Target, concurrently};
 use crate::types::{
-    BrokerId, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName, TopicPartition,
+    BrokerId, CollectMap as _, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName,
+    TopicPartition,
 };
 use crate::wire::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition,
@@ -246,11 +248,25 @@ impl Client {
         committed(group, response)
     }
 
+    /// Commits offsets on behalf of `membership`. See [`Admin::commit_offsets`].
+    pub(crate) async fn commit_offsets(
+        &self,
+        group: &str,
+        membership: &Membership,
+        offsets: &[(TopicPartition, CommittedOffset)],
+        ids: &TopicIds,
+        retention: Option<Duration>,
+    ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
+        self.admin().commit_offsets(group, membership, offsets, ids, retention).await
+    }
+}
+
+impl Admin {
     /// Commits offsets on behalf of `membership`.
     ///
     /// If `ids` covers all partitions and the broker has OffsetCommit 10, topics are identified by
     /// id. The broker then rejects an offset for a topic that has been recreated.
-    pub(crate) async fn commit_offsets(
+    async fn commit_offsets(
         &self,
         group: &str,
         membership: &Membership,
@@ -295,10 +311,15 @@ impl Client {
             None => TOPIC_NAME_VERSION_MAX,
         };
         let key = CoordinatorKey::group(group);
+        let change =
+            OffsetsChange::Set(offsets.iter().map(|(tp, at)| (tp, at.offset)).collect_map());
+        let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
+            .client
             .request(Target::Coordinator(&key), &request)
             .max_version(version_max)
             .retry(code)
+            .retry_if(&precondition)
             .effect(Effect::Write)
             .send()
             .await?;
@@ -321,9 +342,7 @@ impl Client {
         };
         Ok(offsets.iter().map(|(tp, _)| (tp.clone(), checked(tp))).collect())
     }
-}
 
-impl Admin {
     /// Returns the groups of all available coordinators, sorted by name, and an error for each
     /// coordinator that failed.
     pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, BrokerErrors), ClientError> {
@@ -552,8 +571,7 @@ impl Admin {
         offsets: &[(TopicPartition, CommittedOffset)],
         retention: Option<Duration>,
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
-        self.client
-            .commit_offsets(group, &Membership::default(), offsets, &TopicIds::new(), retention)
+        self.commit_offsets(group, &Membership::default(), offsets, &TopicIds::new(), retention)
             .await
     }
 
@@ -583,7 +601,7 @@ impl Admin {
         offsets: &[(TopicPartition, CommittedOffset)],
         ids: &TopicIds,
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
-        self.client.commit_offsets(group, &Membership::default(), offsets, ids, None).await
+        self.commit_offsets(group, &Membership::default(), offsets, ids, None).await
     }
 
     /// Deletes groups that have no members.
@@ -597,10 +615,13 @@ impl Admin {
                 r.results.first().map_or(ErrorCode::UnknownServerError.code(), |g| g.error_code)
             };
             let key = CoordinatorKey::group(group);
+            let precondition =
+                NoNewerCommit { admin: self, group, change: OffsetsChange::DeleteAll };
             let Outcome { result, in_doubt } = self
                 .client
                 .request(Target::Coordinator(&key), &request)
                 .retry(code)
+                .retry_if(&precondition)
                 .effect(Effect::Write)
                 .send_tracked()
                 .await;
@@ -632,10 +653,13 @@ impl Admin {
             topics: indexes_by_topic(partitions).map(topic).collect(),
         };
         let key = CoordinatorKey::group(group);
+        let change = OffsetsChange::Delete(partitions);
+        let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
             .request(Target::Coordinator(&key), &request)
             .retry(|r| r.error_code)
+            .retry_if(&precondition)
             .effect(Effect::Write)
             .send()
             .await?;

@@ -11,6 +11,7 @@ mod offsets;
 mod permissions;
 mod quorum;
 mod reassign;
+mod recheck;
 mod share_groups;
 mod topics;
 mod transactions;
@@ -31,6 +32,7 @@ pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Client, ClientError, Effect};
@@ -84,6 +86,8 @@ pub struct Admin {
     /// How long a call retries a partition leader or a specific broker that is missing or
     /// unresponsive.
     timeout: Duration,
+    /// See [`Admin::expecting`].
+    expected: Option<Arc<BTreeMap<TopicPartition, CommittedOffset>>>,
 }
 
 /// A result for each item of a call, in request order.
@@ -91,7 +95,7 @@ type ItemResults<K, T> = Vec<(K, Result<T, ClientError>)>;
 
 impl Admin {
     pub(crate) fn new(client: Client, timeout: Duration) -> Admin {
-        Admin { client, timeout }
+        Admin { client, timeout, expected: None }
     }
 
     /// Shortens the time that calls wait for unresponsive partition leaders or brokers. Results

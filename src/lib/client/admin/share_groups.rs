@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::groups::subject;
+use super::recheck::{NoNewerCommit, OffsetsChange};
 use super::{
     Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition,
 };
 use crate::client::{CoordinatorKey, Effect, Target};
-use crate::types::{BrokerId, Offset, OrderBy as _, TopicName, TopicPartition};
+use crate::types::{BrokerId, CollectMap as _, Offset, OrderBy as _, TopicName, TopicPartition};
 use crate::wire::api::k77_share_group_describe::{
     ResponseMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
@@ -75,10 +76,13 @@ impl Admin {
         let request =
             AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.collect() };
         let key = CoordinatorKey::group(group);
+        let change = OffsetsChange::Set(offsets.iter().map(|(tp, at)| (tp, *at)).collect_map());
+        let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
             .request(Target::Coordinator(&key), &request)
             .retry(|r| r.error_code)
+            .retry_if(&precondition)
             .effect(Effect::Write)
             .send()
             .await?;
@@ -115,10 +119,13 @@ impl Admin {
                 .collect(),
         };
         let key = CoordinatorKey::group(group);
+        let change = OffsetsChange::Delete(partitions);
+        let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
             .request(Target::Coordinator(&key), &request)
             .retry(|r| r.error_code)
+            .retry_if(&precondition)
             .effect(Effect::Write)
             .send()
             .await?;

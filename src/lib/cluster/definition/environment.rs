@@ -123,6 +123,13 @@ pub struct Seed {
     tombstones: bool,
     key_schema: Option<String>,
     value_schema: Option<String>,
+    #[serde(default)]
+    allow_expired: bool,
+    #[serde(default)]
+    keep_partitions: bool,
+    /// Whether the file sets `retention.ms` for the topic. If not, old records turn retention off.
+    #[serde(skip)]
+    has_retention: bool,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -148,7 +155,7 @@ impl Environment {
     fn parse(text: &str, path: &Path) -> Result<(Description, Environment), String> {
         let file: ClusterFile = description::parse_yaml(text)?;
         let has_acls = file.acls.is_some();
-        let environment = Environment {
+        let mut environment = Environment {
             changes: file.option_changes()?,
             path: path.to_owned(),
             users: file.users.unwrap_or_default(),
@@ -165,7 +172,10 @@ impl Environment {
                 .entry(AUTHORIZER.to_owned())
                 .or_insert_with(|| "StandardAuthorizer".to_owned());
         }
-        for seed in &environment.seeds {
+        for seed in &mut environment.seeds {
+            seed.has_retention = topics.iter().any(|topic| {
+                topic.name == seed.topic.as_str() && topic.configs.contains_key("retention.ms")
+            });
             if !topics.iter().any(|topic| topic.name == seed.topic.as_str()) {
                 topics.push(Topic {
                     name: seed.topic.to_string(),
@@ -303,6 +313,14 @@ impl Seed {
         args.extend(input);
         if self.tombstones {
             args.push("--null");
+        }
+        if self.keep_partitions {
+            args.push("--keep-partitions");
+        }
+        if self.allow_expired {
+            args.push("--allow-expired");
+        } else if !self.has_retention {
+            args.push("--keep-expired");
         }
 
         let flags = [

@@ -64,7 +64,7 @@ pub async fn of_topic(request: &PageRequest) -> Result<Response> {
     let topic = topics::find(request).await?.name;
     let warnings = Warnings::default();
     let client = request.console.client().await?;
-    let readers =
+    let (readers, _) =
         Box::pin(groups::readers(client, std::slice::from_ref(&topic), &warnings)).await?;
     let rows = readers.iter().map(|TopicReader { info, lag, .. }| {
         json!({
@@ -188,7 +188,7 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
         )));
     }
 
-    let admin = request.console.dedicated_client().await?.admin();
+    let admin = request.console.dedicated_client().await?.admin().expecting(state.committed);
     for (_, deleted) in admin.delete_groups(std::slice::from_ref(&state.info.group)).await? {
         deleted?;
     }

@@ -14,6 +14,7 @@ use crate::console::{Console, render, table};
 use crate::toolkit::format::text::count_of;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::topic_config::policy_of;
+use crate::toolkit::{retention, state_topics};
 use crate::types::Offset;
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
@@ -112,6 +113,7 @@ pub async fn manage(request: &PageRequest) -> Result<Response> {
         "command": request.command("topic grow").arg(&topic.name).arg(topic.partitions.len() + 1),
         "partitions": topic.partitions.len(),
         "internal": topic.internal,
+        "dependents": state_topics::dependents(&topic.name),
         "id": id_text(&topic),
     });
     render::page(request, "topic_manage", context)
@@ -126,6 +128,13 @@ pub async fn grow(request: &PageRequest) -> Result<Response> {
     let client = request.console.dedicated_client().await?;
     let topic = client.refresh_topic(&name, false).await?;
     check_changeable(request, &topic)?;
+    state_topics::check_growable(&name)?;
+    if !request.has("confirmed")
+        && let Some(question) = Box::pin(retention::growth_question(&client, &topic)).await?
+    {
+        client.admin().create_partitions(&name, count, &[], true).await?;
+        return render::confirm(question, "on");
+    }
     client.admin().create_partitions(&name, count, &[], false).await?;
     render::done(
         format!("Topic {name} now has {count} partitions"),
@@ -154,9 +163,9 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
     let configs = admin.try_configs_of(ConfigResource::topic(name.as_str()), false).await;
     // The broker also rejects this, but without a reason.
     if policy_of(&configs.unwrap_or_default()) == "compact" {
-        return Err(PageError::invalid(format!(
-            "cannot purge compacted topic '{name}': first set its cleanup.policy to compact,delete"
-        )));
+        let advice = state_topics::dependents(&name)
+            .unwrap_or_else(|| "first set its cleanup.policy to compact,delete".to_owned());
+        return Err(PageError::invalid(format!("cannot purge compacted topic '{name}': {advice}")));
     }
 
     let tps = offsets::list_partitions(

@@ -7,15 +7,17 @@ pub mod checkpoint;
 mod group;
 pub mod offset_map;
 pub mod resume;
+mod schema_ids;
 mod schemas;
 pub(super) mod stall;
+pub mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::retention::RetentionCheck;
+use super::expiry::ExpiryCheck;
 use crate::client::{
     Acks, ClientError, Cluster, CommittedOffset, Consumer, DeliveryReport, ErrorCode, Event,
     Fetched, GroupMetadata, Header, NO_TIMESTAMP, NewRecord, Position, Producer, PushError,
@@ -30,6 +32,7 @@ pub(super) use burst::Burst;
 use checkpoint::CopyCheckpoint;
 pub use group::check_checkpoint_group;
 use offset_map::OffsetMap;
+use schema_ids::SchemaIdCheck;
 pub use schemas::check_schema_conflicts;
 use stall::StallMonitor;
 
@@ -114,7 +117,12 @@ pub struct Copier<'a> {
     positions: Option<GroupMetadata>,
     committed_at: Instant,
     stall: StallMonitor<'a>,
-    retention: RetentionCheck,
+    /// `None` if expired records may be copied.
+    expiry: Option<ExpiryCheck>,
+    /// `None` unless the target has another schema registry.
+    schema_ids: Option<SchemaIdCheck<'a>>,
+    /// The source topics in which a partition was stopped at a conflicting schema id.
+    schema_conflicts: BTreeMap<TopicName, ToolError>,
     reporter: &'a dyn Reporter,
 }
 
@@ -161,9 +169,27 @@ impl<'a> Copier<'a> {
             filter_hash: None,
             positions: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
-            retention: RetentionCheck::default(),
+            expiry: Some(ExpiryCheck::default()),
+            schema_ids: None,
+            schema_conflicts: BTreeMap::new(),
             reporter,
         })
+    }
+
+    /// Also copies records that are older than the target's retention.
+    pub fn allow_expired(&mut self) {
+        self.expiry = None;
+    }
+
+    /// Ends a partition before a record whose schema id means another schema in the target. See
+    /// [`Self::take_schema_conflicts`].
+    pub(super) fn check_schema_ids(&mut self) {
+        self.schema_ids = Some(SchemaIdCheck::new(self.from, self.to, self.reporter));
+    }
+
+    /// Returns the source topics that were stopped by a schema id since the last call.
+    pub(super) fn take_schema_conflicts(&mut self) -> BTreeMap<TopicName, ToolError> {
+        std::mem::take(&mut self.schema_conflicts)
     }
 
     /// Carries over the record and byte counts of the copier that this one replaces.
@@ -188,7 +214,9 @@ impl<'a> Copier<'a> {
             writer.pin(self.target(topic));
             self.writers.insert(topic.clone(), (writer, route.clone()));
         }
-        self.retention.prefetch(self.to, routes.iter().map(|(source, route)| (source, &route.to)));
+        if let Some(expiry) = &mut self.expiry {
+            expiry.prefetch(self.to, routes.iter().map(|(source, route)| (source, &route.to)));
+        }
         Ok(())
     }
 
@@ -370,7 +398,8 @@ impl<'a> Copier<'a> {
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
         offsets::warn_discontinuity(self.reporter, fetched, end);
         let mut bytes = 0;
-        let mut oldest = None;
+        let mut oldest_checked = ExpiryCheck::checked_before();
+        let mut conflict = None;
         let flow = fetched.for_each(|record| {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(Ok(()));
@@ -383,9 +412,18 @@ impl<'a> Copier<'a> {
                 }
             }
 
-            bytes +=
-                (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
-            oldest = oldest.into_iter().chain(record.timestamp).min();
+            if let Some(expiry) = &mut self.expiry
+                && let Some(time) = record.timestamp.filter(|time| *time < oldest_checked)
+            {
+                let source = Some((self.from, &tp.topic));
+                if let Err(error) = expiry.check(source, (self.to, &route.to), time) {
+                    let position = (tp.clone(), record.offset.get().unsigned_abs());
+                    lock(&self.delivery_state).first_undelivered.get_or_insert(position);
+                    return ControlFlow::Break(Err(not_copied(tp, record.offset, error)));
+                }
+                oldest_checked = time;
+            }
+
             let headers: Vec<Header<'_>> = record.headers.collect();
             let new = NewRecord {
                 key: record.key,
@@ -394,6 +432,22 @@ impl<'a> Copier<'a> {
                 timestamp: Some(record.timestamp.unwrap_or(NO_TIMESTAMP)),
                 partition: route.keeps_partitions.then_some(tp.partition),
             };
+            if let Some(schema_ids) = &mut self.schema_ids {
+                match schema_ids.conflicting_id(&new) {
+                    Ok(None) => {}
+                    Ok(Some(id)) => {
+                        conflict = Some((record.offset, id));
+                        return ControlFlow::Break(Ok(()));
+                    }
+                    Err(error) => {
+                        let error = ToolError::from(error).context("cannot compare schema ids");
+                        return ControlFlow::Break(Err(error));
+                    }
+                }
+            }
+
+            bytes +=
+                (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
             self.burst.add(&new);
             // Keep the codec. Uncompressed records need more space and may exceed the target's size
             // limit.
@@ -404,12 +458,10 @@ impl<'a> Copier<'a> {
             }
         })?;
         self.bytes += bytes;
-        if let Some(oldest) = oldest {
-            let warning =
-                self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest);
-            if let Some(text) = warning {
-                self.reporter.warn(&format!("target topic {text}"));
-            }
+        if let Some((offset, id)) = conflict {
+            // The checkpoint stays at this end, so the next run starts at the same record.
+            self.ends.insert(tp.clone(), Some(offset));
+            self.schema_conflicts.insert(tp.topic.clone(), schema_conflict(tp, offset, id));
         }
 
         if let ControlFlow::Break(Err(failure)) = flow {
@@ -493,7 +545,9 @@ impl<'a> Copier<'a> {
                 delivery_state.failures.remove(&target);
             }
             self.without_target.remove(&tp.topic);
-            self.retention.forget(&tp.topic);
+            if let Some(expiry) = &mut self.expiry {
+                expiry.forget(&tp.topic);
+            }
         }
         delivery_state.truncated.retain(|source| !left.contains(source));
         delivery_state.sources.retain(|_, source| !left.contains(source));
@@ -700,6 +754,27 @@ pub fn target_deleted(topic: &TopicName) -> ToolError {
             "target topic '{topic}' was deleted during the run, along with the records copied so \
              far"
         ),
+    )
+}
+
+/// Returns the error for a record that did not pass the [`ExpiryCheck`].
+fn not_copied(tp: &TopicPartition, offset: Offset, error: ToolError) -> ToolError {
+    let error = error.context(format!("cannot copy {tp} from offset {offset}"));
+    if !matches!(error.kind, ToolErrorKind::RecordExpired) {
+        return error;
+    }
+    error.hint("give the target retention.ms=-1, or copy anyway with --allow-loss")
+}
+
+/// Returns the error for a record whose schema id means another schema in the target.
+fn schema_conflict(tp: &TopicPartition, offset: Offset, id: i32) -> ToolError {
+    let message = format!(
+        "cannot mirror {tp} from offset {offset}: schema id {id} is another schema in the target's \
+         registry, so consumers would decode the records wrongly"
+    );
+    ToolError::new(ToolErrorKind::SchemaConflict, message).hint(
+        "encode them again with 'klog consume -s auto -J | klog produce -J --value-schema', or \
+         pass --keep-schema-ids and decode them with the source's registry",
     )
 }
 

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::checkpoint::{CheckpointOwner, CopyCheckpoint};
 use super::group::check_checkpoint_group;
@@ -16,7 +17,7 @@ use crate::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::range_reader::Ranges;
-use crate::toolkit::{Endpoint, Reporter, ToolError, time_range};
+use crate::toolkit::{Endpoint, Reporter, ToolError, log_end, time_range};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
 /// The committed source offsets of earlier runs.
@@ -37,6 +38,8 @@ pub struct CopyParams<'a> {
     pub filter_hash: Option<u64>,
     /// False if only the target topic is to be created.
     pub copies_records: bool,
+    /// How long to wait for the transactions that are open in the source.
+    pub timeout: Duration,
 }
 
 /// Why a copy cannot start or resume.
@@ -84,8 +87,6 @@ pub struct CopyPlan<'a> {
     tps: Vec<TopicPartition>,
     /// The metadata that the source's offsets belong to.
     as_of: Arc<Cluster>,
-    /// The high watermarks of the source when the plan was made.
-    written: Watermarks,
     endpoint: Endpoint<'a>,
     reporter: &'a dyn Reporter,
 }
@@ -102,13 +103,6 @@ impl<'a> CopyPlan<'a> {
         let source = endpoint.wait(client.refresh_topic(from, false))?;
         let tps = endpoint.wait(offsets::list_partitions(client, from.as_str(), None))?;
         let as_of = client.cluster();
-        // Fetch these before the target is created, so that an unresponsive source leaves nothing
-        // behind.
-        let written = if params.copies_records {
-            endpoint.watermarks(&tps)?.require_all()?
-        } else {
-            Watermarks::default()
-        };
         let metadata = endpoint.wait(client.metadata(Topics::Named(std::slice::from_ref(to))))?;
         let existing_target = metadata.topics.get(to).cloned();
 
@@ -127,7 +121,6 @@ impl<'a> CopyPlan<'a> {
             params,
             tps,
             as_of,
-            written,
             endpoint,
             reporter,
         };
@@ -147,6 +140,19 @@ impl<'a> CopyPlan<'a> {
             });
         }
         Ok(plan)
+    }
+
+    /// Waits until all selected records that the source has now can be read. Call it before the
+    /// target is created, so that a timeout or an unresponsive source leaves nothing behind.
+    pub fn wait_for_source(&self) -> Result<(), ToolError> {
+        let CopyParams { range, timeout, copies_records, .. } = self.params;
+        if !copies_records {
+            return Ok(());
+        }
+        let client = self.endpoint.client;
+        let wait =
+            log_end::wait_until_readable(client, &self.tps, range.to, timeout, self.reporter);
+        self.endpoint.wait(wait)?.pop_first().map_or(Ok(()), |(_, error)| Err(error))
     }
 
     /// Warns if a copy into a new target will overwrite the checkpoints of another copy. Does
@@ -274,7 +280,6 @@ impl<'a> CopyPlan<'a> {
     fn check_source(&self, checkpoints: &Checkpoints) -> Result<Watermarks, ResumeError> {
         let isolation = self.endpoint.client.config().consumer.isolation;
         let ends = self.endpoint.watermarks_at(&self.tps, isolation)?.require_all()?;
-        ends.warn_open_transactions(self.written.end_offsets(), "copied", self.reporter);
         for (tp, committed) in checkpoints {
             let Some((start, end)) = ends.of(tp) else { continue };
             // A recreated source cannot cause this, because its old checkpoints were filtered out.

@@ -1,4 +1,5 @@
-//! Keeps a copy into a schema registry's topic from overwriting the schemas that are already there.
+//! Keeps a copy into a schema registry's topic from overwriting the schemas that are already there,
+//! and reads the schemas in such a topic.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -8,10 +9,12 @@ use serde_json::Value;
 use super::POLL_TIMEOUT;
 use crate::client::{ClientError, Consumer, Event, Isolation, Position, TopicInfo};
 use crate::toolkit::offsets::NO_LEADER_TIMEOUT;
+use crate::toolkit::state_topics::SCHEMAS_TOPIC;
 use crate::toolkit::{Endpoint, ToolError, ToolErrorKind};
-use crate::types::TopicPartition;
+use crate::types::{CollectMap as _, TopicPartition};
 
-const SCHEMAS_TOPIC: &str = "_schemas";
+/// The text before the id in [`SchemaRecord::content`].
+const ID_PREFIX: &str = "schema id ";
 
 /// A `SCHEMA` record. Versions and ids are identified by the text that names them in an error
 /// message.
@@ -90,6 +93,25 @@ fn first_conflict<'a>(incoming: &'a [SchemaRecord], existing: &[SchemaRecord]) -
     None
 }
 
+/// Returns the definition of each schema id of the default context in a registry's topic.
+pub(super) fn schemas_by_id(
+    endpoint: Endpoint<'_>,
+    topic: &TopicInfo,
+) -> Result<BTreeMap<i32, String>, ClientError> {
+    let mut versions = BTreeMap::new();
+    for record in read(endpoint, topic, Isolation::ReadCommitted)? {
+        match record.content {
+            Some(content) => versions.insert(record.version, content),
+            None => versions.remove(&record.version),
+        };
+    }
+    let by_id = |content: String| {
+        let id = id_of(&content).strip_prefix(ID_PREFIX)?.parse().ok()?;
+        Some((id, content))
+    };
+    Ok(versions.into_values().filter_map(by_id).collect_map())
+}
+
 fn id_of(content: &str) -> &str {
     content.lines().next().unwrap_or_default()
 }
@@ -153,7 +175,7 @@ fn decode(key: &[u8], value: &[u8]) -> Option<SchemaRecord> {
         Some((name, _)) => format!(" of context '.{}'", name.escape_debug()),
     };
     let mut content = format!(
-        "schema id {}{context}\n{}",
+        "{ID_PREFIX}{}{context}\n{}",
         value["id"].as_i64()?,
         value["schemaType"].as_str().unwrap_or("AVRO")
     );

@@ -15,6 +15,9 @@ use crate::toolkit::offsets::Watermarks;
 use crate::toolkit::{ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, TopicPartition};
 
+/// How often a group's sync starts over because its consumers have committed in the target.
+const RESTARTS_MAX: u32 = 3;
+
 type CommittedOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 type GroupKinds = BTreeMap<String, GroupKind>;
 
@@ -78,7 +81,7 @@ impl Mirror<'_> {
 
         let synced = RefCell::new(synced);
         self.to.wait(try_concurrently(groups.into_iter().map(async |(group, committed)| {
-            match self.sync_group(group, committed, checkpoints, &ends).await {
+            match self.sync_group(group, &committed, checkpoints, &ends).await {
                 Ok(true) => {
                     synced.borrow_mut().insert(group.clone());
                 }
@@ -109,24 +112,33 @@ impl Mirror<'_> {
                 && self.options.groups.iter().any(|(_, pattern)| pattern.is_match(group))
         });
         if complete.is_ok() {
-            self.warn_unmatched(&wanted);
+            self.report_unmatched(&wanted);
         }
         Ok((wanted, complete))
     }
 
-    /// Warns about patterns that match no group. Consumers of a mistyped or hidden group would
-    /// start over in the target.
-    fn warn_unmatched(&self, found: &GroupKinds) {
+    /// Reports patterns that match no group. Consumers of a mistyped or hidden group would start
+    /// over in the target, so a missing name is an error unless the group may still appear.
+    fn report_unmatched(&self, found: &GroupKinds) {
         for (text, pattern) in &self.options.groups {
             if found.keys().any(|group| pattern.is_match(group)) {
                 continue;
             }
+            let message = format!(
+                "no group in the source matches '{text}', or you are not authorized to describe it"
+            );
+            let is_name = !text.contains(['*', '+', '?', '[', '{']);
+            if is_name && !self.options.follows {
+                let error = ToolError::new(ToolErrorKind::UnknownGroup, message).hint(format!(
+                    "to list groups, run: klog group list{}",
+                    self.options.source_args
+                ));
+                self.skip(Skipped::Group(text.clone()), error);
+                continue;
+            }
             let is_new = self.unmatched_patterns.borrow_mut().insert(text.clone());
             if is_new {
-                self.reporter.warn(&format!(
-                    "no group in the source matches '{text}', or you are not authorized to \
-                     describe it"
-                ));
+                self.reporter.warn(&message);
             }
         }
     }
@@ -134,6 +146,27 @@ impl Mirror<'_> {
     /// Translates and commits one group's offsets. `ends` are the target's watermarks. Returns
     /// whether anything was committed.
     async fn sync_group(
+        &self,
+        group: &str,
+        committed: &CommittedOffsets,
+        checkpoints: &Checkpoints,
+        ends: &Watermarks,
+    ) -> Result<bool, ToolError> {
+        let is_overtaken = |error: &ToolError| {
+            matches!(error.client_error(), Some(ClientError::NewerCommit { .. }))
+        };
+        let mut restarts_count = 0;
+        loop {
+            match self.try_sync_group(group, committed.clone(), checkpoints, ends).await {
+                Err(error) if is_overtaken(&error) && restarts_count < RESTARTS_MAX => {
+                    restarts_count += 1;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn try_sync_group(
         &self,
         group: &str,
         committed: CommittedOffsets,
@@ -200,7 +233,7 @@ impl Mirror<'_> {
         if offsets.is_empty() {
             return Ok(false);
         }
-        let is_committed = self.commit_in_target(group, &offsets, checkpoints).await?;
+        let is_committed = self.commit_in_target(group, existing, &offsets, checkpoints).await?;
         if is_committed && !before_others.is_empty() {
             let tps = list_of(before_others);
             self.reporter.warn(&format!(
@@ -231,14 +264,16 @@ impl Mirror<'_> {
         ));
     }
 
-    /// Commits translated offsets. Returns false if the group does not accept them and is skipped.
+    /// Replaces the `existing` offsets with translated ones. Returns false if the group does not
+    /// accept them and is skipped.
     async fn commit_in_target(
         &self,
         group: &str,
+        existing: CommittedOffsets,
         offsets: &[(TopicPartition, CommittedOffset)],
         checkpoints: &Checkpoints,
     ) -> Result<bool, ToolError> {
-        let admin = self.to.client.admin();
+        let admin = self.to.client.admin().expecting(existing);
         // In a topic that is recreated meanwhile, these offsets would make the group skip records.
         let target_id = |tp: &TopicPartition| checkpoints.get(tp)?.1.target;
         let ids =
@@ -262,12 +297,17 @@ impl Mirror<'_> {
         }
 
         if is_refused(ErrorCode::UnknownMemberId) {
-            // The group is already consuming from the target.
+            let message = format!("skipping group '{group}': it has active members in the target");
+            if !self.options.follows {
+                let error = ToolError::new(ToolErrorKind::GroupActive, message)
+                    .hint("stop its consumers there, or leave it out of --groups");
+                self.skip(Skipped::Group(group.to_owned()), error);
+                return Ok(false);
+            }
+            // Follow mode syncs the group once its members have left.
             let is_new = self.active_groups.borrow_mut().insert(group.to_owned());
             if is_new {
-                self.reporter.warn(&format!(
-                    "skipping group '{group}': it has active members in the target"
-                ));
+                self.reporter.warn(&message);
             }
             return Ok(false);
         }

@@ -24,8 +24,10 @@ use crate::toolkit::copy::offset_map::OffsetMap;
 use crate::toolkit::copy::{Copier, CopyOutcome, Route, target_deleted};
 use crate::toolkit::error::Context;
 use crate::toolkit::format::text::shell_quote;
-use crate::toolkit::offsets::{self, Watermarks};
-use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::toolkit::offsets::{self, Watermarks, is_unknown_topic};
+use crate::toolkit::retention::LossCheck;
+use crate::toolkit::topic_config::Configs;
+use crate::toolkit::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 pub use plan::PlanEvent;
 
@@ -46,9 +48,6 @@ pub type TopicSelector<'a> = &'a dyn Fn(&Cluster) -> Vec<TopicInfo>;
 
 type Checkpoints = BTreeMap<TopicPartition, (Offset, OffsetMap)>;
 
-/// Topic configs by name.
-type Configs = BTreeMap<String, String>;
-
 /// The parameters of a [`Mirror`].
 pub struct MirrorOptions<'a> {
     /// The consumer group in the source that stores checkpoints. The default is derived from the
@@ -56,8 +55,14 @@ pub struct MirrorOptions<'a> {
     pub name: Option<&'a str>,
     /// Selects the groups whose offsets are synced. Each pattern is paired with its original text.
     pub groups: Vec<(String, regex::Regex)>,
-    /// The replication factor of new topics, or `None` for the target's default.
+    /// The replication factor of new topics, or `None` to follow the source.
     pub replicas: Option<i16>,
+    /// Whether a target may delete records that the source keeps, or replace their timestamps.
+    pub allows_loss: bool,
+    /// Whether to copy records whose schema ids mean other schemas in the target.
+    pub keeps_schema_ids: bool,
+    /// How long to wait for the transactions that are open in the source, unless it follows.
+    pub timeout: Duration,
     /// Whether to run until cancelled instead of stopping at the current end offsets.
     pub follows: bool,
     /// The arguments, with a leading space, that point a command suggested in a hint at the source.
@@ -96,7 +101,7 @@ pub struct Mirror<'a> {
     name: String,
     /// The id of the cluster that the checkpoints refer to.
     target_id: Option<String>,
-    /// The last seen config overrides of each source topic, in the order of their next sync.
+    /// The config overrides that each target topic was given, in the order of their next sync.
     topic_configs: RefCell<VecDeque<(TopicName, Configs)>>,
     /// The overrides of removed topics. They are unset in the target if the topic is recreated
     /// without them.
@@ -114,8 +119,8 @@ pub struct Mirror<'a> {
     unmatched_patterns: RefCell<BTreeSet<String>>,
     /// Topic configs that the target's version does not support.
     unsupported_configs: RefCell<BTreeSet<String>>,
-    /// Configs already reported as having a default that retains less in the target.
-    lower_defaults: RefCell<BTreeSet<String>>,
+    /// Compares the configs of targets with the records of the source.
+    loss: LossCheck<'a>,
     /// Whether the user was told that the checkpoints can expire.
     has_reported_expiry: Cell<bool>,
     loops: loops::LoopDetector<'a>,
@@ -171,7 +176,7 @@ impl<'a> Mirror<'a> {
             untranslated_groups: RefCell::default(),
             unmatched_patterns: RefCell::default(),
             unsupported_configs: RefCell::default(),
-            lower_defaults: RefCell::default(),
+            loss: LossCheck::new(from.client),
             loops: loops::LoopDetector::new(from, to, reporter),
             reporter,
         }
@@ -212,6 +217,9 @@ impl<'a> Mirror<'a> {
         let follow = self.options.follows;
         let (mut tps, mut deleted_topics) = self.list_partitions(topics)?;
         tps.retain(|tp| !read.contains(tp));
+        if !follow {
+            self.wait_for_source(&tps)?;
+        }
         let mut target = self.to.watermarks(&tps)?;
         if follow {
             self.loops.check(
@@ -224,9 +232,7 @@ impl<'a> Mirror<'a> {
         let as_of = self.from.client.cluster();
         let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
-        let written = if follow { Watermarks::default() } else { self.from.watermarks(&tps)? };
         let mut ends = self.from.watermarks_at(&tps, isolation)?;
-        ends.warn_open_transactions(written.end_offsets(), "copied", self.reporter);
 
         let mut positions = Vec::new();
         for (tp, error) in std::mem::take(&mut ends.failed) {
@@ -283,6 +289,18 @@ impl<'a> Mirror<'a> {
             }
         }
         Ok(StartOffsets { positions, saved, as_of, total })
+    }
+
+    /// Waits until all records that the source has now can be read. After the timeout, a topic is
+    /// mirrored as far as possible and counts as skipped.
+    fn wait_for_source(&self, tps: &[TopicPartition]) -> Result<(), ClientError> {
+        let timeout = self.options.timeout;
+        let wait =
+            log_end::wait_until_readable(self.from.client, tps, None, timeout, self.reporter);
+        for (topic, error) in self.from.wait(wait)? {
+            self.skip(Skipped::Topic(topic), error);
+        }
+        Ok(())
     }
 
     /// Returns the partitions of `topics` in the source, and the topics that have been deleted
@@ -468,6 +486,12 @@ impl<'a> Mirror<'a> {
         start_offsets: &StartOffsets,
     ) -> Result<Copier<'_>, ToolError> {
         let mut copier = Copier::new(self.from, self.to, None, self.reporter)?;
+        if self.options.allows_loss {
+            copier.allow_expired();
+        }
+        if !self.options.keeps_schema_ids {
+            copier.check_schema_ids();
+        }
         copier.add_routes(&routes(topics))?;
         copier.assign(&start_offsets.positions, &start_offsets.saved, &start_offsets.as_of)?;
         Ok(copier)
@@ -562,6 +586,9 @@ impl<'a> Mirror<'a> {
                 cancellation,
                 &mut on_progress,
             );
+            for (topic, error) in copier.take_schema_conflicts() {
+                self.skip(Skipped::Topic(topic), error);
+            }
             if let Err(error) = &outcome
                 && let Some(select) = select
                 && !cancellation.is_cancelled()
@@ -846,21 +873,11 @@ fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
         .collect_map()
 }
 
-fn is_unknown_topic(error: &ClientError) -> bool {
-    let by_code = matches!(
-        error.code(),
-        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
-    );
-    // A partition disappears only if its topic was recreated.
-    by_code
-        || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
-}
-
 /// Returns whether the target might accept the record with different topic configs.
 fn is_rejected_by_config(error: &ToolError) -> bool {
     use ErrorCode::{InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
     let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &error.kind else {
-        return false;
+        return matches!(error.kind, ToolErrorKind::RecordExpired);
     };
     matches!(
         cause.code(),

@@ -2,14 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::topics::partition_count;
-use super::{Configs, Mirror};
-use crate::client::{
-    AlterOp, Cluster, GroupKind, NewTopic, TopicInfo, concurrently, try_concurrently,
-};
+use super::topics::{TopicSpec, partition_count};
+use super::{Configs, Mirror, Skipped};
+use crate::client::{AlterOp, Cluster, GroupKind, TopicInfo, concurrently, try_concurrently};
 use crate::toolkit::error::Context as _;
 use crate::toolkit::lag::share_group_error;
-use crate::toolkit::topic_config::new_topic_like;
 use crate::toolkit::{ToolError, offsets};
 use crate::types::{CollectMap as _, TopicPartition};
 
@@ -107,6 +104,11 @@ impl Mirror<'_> {
             return Ok(());
         }
         let (wanted, complete) = self.selected_groups()?;
+        for (what, error) in self.skipped.take() {
+            if let Skipped::Group(group) = what {
+                on_event(PlanEvent::GroupFailed(&group, error));
+            }
+        }
         let admin = self.from.client.admin();
         let committed = self
             .from
@@ -139,12 +141,9 @@ impl Mirror<'_> {
         target: &Cluster,
     ) -> Result<Configs, ToolError> {
         let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
-        let like_source = new_topic_like(self.from.client, topic, self.reporter)
-            .await
-            .with_context(|| in_the("source"))?;
-        let new = NewTopic { replicas: self.options.replicas, ..like_source };
+        let spec = self.describe_source(topic, target).await.with_context(|| in_the("source"))?;
         let mut set = self
-            .validate(topic, new, target.topics.get(&topic.name))
+            .validate(topic, spec, target.topics.get(&topic.name))
             .await
             .with_context(|| in_the("target"))?;
         set.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
@@ -155,11 +154,12 @@ impl Mirror<'_> {
     async fn validate(
         &self,
         topic: &TopicInfo,
-        new: NewTopic,
+        mut spec: TopicSpec,
         existing: Option<&TopicInfo>,
     ) -> Result<Configs, ToolError> {
         let Some(existing) = existing else {
-            return self.validate_create(&new).await.map(|()| new.configs);
+            self.validate_create(topic, &mut spec.new).await?;
+            return Ok(spec.new.configs);
         };
         if existing.partitions.len() < topic.partitions.len() {
             self.to
@@ -168,8 +168,7 @@ impl Mirror<'_> {
                 .create_partitions(&topic.name, partition_count(topic), &[], true)
                 .await?;
         }
-        let before = self.current_overrides(topic, &new).await;
-        let changes = self.changes(&topic.name, &before, &new.configs).await?;
+        let changes = self.plan_changes(topic, &mut spec, existing).await?;
         self.alter(&topic.name, &changes, true).await?;
         Ok(changes
             .into_iter()

@@ -4,16 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Configs, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
-    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource,
-    ErrorCode, Isolation, NewTopic, TopicInfo, try_concurrently,
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ErrorCode,
+    Isolation, NewTopic, TopicInfo, try_concurrently,
 };
-use crate::toolkit::copy::check_schema_conflicts;
 use crate::toolkit::copy::offset_map::OffsetMap;
+use crate::toolkit::copy::{check_schema_conflicts, target};
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::topic_config::{
-    CLEANUP_POLICY, affects_retention, fetch_overrides, lower_limits, new_topic_like, overrides,
-    retains_less,
+    CLEANUP_POLICY, affects_retention, effective_after, lower_limits, overrides, retains_less,
 };
 use crate::toolkit::{ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, OrderBy as _, TopicName};
@@ -29,6 +28,15 @@ enum Side {
     Target,
 }
 
+/// What a target topic is made from.
+#[derive(Default)]
+pub(super) struct TopicSpec {
+    /// All configs of the source topic. Empty if the source cannot describe them.
+    pub sources: Vec<ConfigEntry>,
+    /// The target topic with the overrides that it needs.
+    pub new: NewTopic,
+}
+
 impl Mirror<'_> {
     /// Creates or updates the target topics and returns those that are ready. Topics that the
     /// target rejects are skipped.
@@ -41,22 +49,20 @@ impl Mirror<'_> {
         let mut checked = Vec::new();
         for topic in topics {
             match self.check_schemas(&topic, target) {
-                Ok(()) => checked.push((topic, NewTopic::default())),
+                Ok(()) => checked.push((topic, TopicSpec::default())),
                 Err(error) => {
                     self.skip_unless_retriable(Skipped::Topic(topic.name.clone()), error)?
                 }
             }
         }
 
-        let topics = self.for_all(Side::Source, checked, async |topic, new| {
-            *new = new_topic_like(self.from.client, topic, self.reporter).await?;
-            // The source's replication factor may not fit the target.
-            new.replicas = self.options.replicas;
+        let topics = self.for_all(Side::Source, checked, async |topic, spec| {
+            *spec = self.describe_source(topic, target).await?;
             Ok(())
         })?;
         // Validate first. A topic hidden by ACLs looks deleted, but its checkpoints must be kept.
-        let topics = self.for_all(Side::Target, topics, async |topic, new| {
-            if is_new(topic) { self.validate_create(new).await } else { Ok(()) }
+        let topics = self.for_all(Side::Target, topics, async |topic, spec| {
+            if is_new(topic) { self.validate_create(topic, &mut spec.new).await } else { Ok(()) }
         })?;
 
         // Reset the checkpoints before creating the topic. In the opposite order, a crash in
@@ -72,8 +78,8 @@ impl Mirror<'_> {
             self.commit_async(&restart.collect_map()).await.map(drop)
         })?;
 
-        let topics = self.for_all(Side::Target, topics, async |topic, new| {
-            self.prepare_topic(topic, new, target.topics.get(&topic.name)).await
+        let topics = self.for_all(Side::Target, topics, async |topic, spec| {
+            self.prepare_topic(topic, spec, target.topics.get(&topic.name)).await
         })?;
         let created: BTreeSet<&TopicName> = topics.iter().map(|(topic, _)| &topic.name).collect();
         self.topic_configs.borrow_mut().retain(|(name, _)| !created.contains(name));
@@ -82,10 +88,29 @@ impl Mirror<'_> {
         self.skipped
             .borrow_mut()
             .retain(|what, _| !matches!(what, Skipped::Topic(name) if created.contains(name)));
-        self.topic_configs
-            .borrow_mut()
-            .extend(topics.iter().map(|(topic, new)| (topic.name.clone(), new.configs.clone())));
+        self.topic_configs.borrow_mut().extend(
+            topics.iter().map(|(topic, spec)| (topic.name.clone(), spec.new.configs.clone())),
+        );
         Ok(topics.into_iter().map(|(topic, _)| topic).collect())
+    }
+
+    /// Reads the source's configs, and describes the topic to create if `target` lacks it.
+    pub(super) async fn describe_source(
+        &self,
+        topic: &TopicInfo,
+        target: &Cluster,
+    ) -> Result<TopicSpec, ClientError> {
+        let sources = target::source_configs(self.from.client, &topic.name).await?;
+        let mut new = NewTopic {
+            name: topic.name.to_string(),
+            partitions: Some(partition_count(topic)),
+            replicas: self.options.replicas,
+            ..NewTopic::default()
+        };
+        if !target.topics.contains_key(&topic.name) {
+            new.configs = target::new_target_configs(&topic.name, &sources, &[], self.reporter);
+        }
+        Ok(TopicSpec { sources, new })
     }
 
     /// Fails if mirroring `topic` would overwrite a schema in the target's registry.
@@ -104,16 +129,16 @@ impl Mirror<'_> {
     fn for_all(
         &self,
         side: Side,
-        topics: Vec<(TopicInfo, NewTopic)>,
-        step: impl AsyncFn(&TopicInfo, &mut NewTopic) -> Result<(), ToolError>,
-    ) -> Result<Vec<(TopicInfo, NewTopic)>, ToolError> {
+        topics: Vec<(TopicInfo, TopicSpec)>,
+        step: impl AsyncFn(&TopicInfo, &mut TopicSpec) -> Result<(), ToolError>,
+    ) -> Result<Vec<(TopicInfo, TopicSpec)>, ToolError> {
         let (endpoint, name) = match side {
             Side::Source => (self.from, "source"),
             Side::Target => (self.to, "target"),
         };
         let each =
-            topics.into_iter().map(async |(topic, mut new)| match step(&topic, &mut new).await {
-                Ok(()) => Ok(Some((topic, new))),
+            topics.into_iter().map(async |(topic, mut spec)| match step(&topic, &mut spec).await {
+                Ok(()) => Ok(Some((topic, spec))),
                 Err(error)
                     if side == Side::Source
                         && error.client_error().is_some_and(is_unknown_topic) =>
@@ -130,35 +155,63 @@ impl Mirror<'_> {
         Ok(endpoint.wait(try_concurrently(each))?.into_iter().flatten().collect())
     }
 
-    pub(super) async fn validate_create(&self, new: &NewTopic) -> Result<(), ToolError> {
-        match self.create(new, true).await {
+    /// Checks that the target accepts the topic. Without `--replicas`, raises its replication
+    /// factor from the target's default towards the source's, as far as the target allows.
+    pub(super) async fn validate_create(
+        &self,
+        topic: &TopicInfo,
+        new: &mut NewTopic,
+    ) -> Result<(), ToolError> {
+        let default = match self.create(new, true).await {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
                 let failure = ToolError::new(
                     ToolErrorKind::TopicHidden,
                     "the topic exists but was not listed",
                 );
-                Err(failure.hint(format!(
+                return Err(failure.hint(format!(
                     "it was just created, or you are not authorized to describe it; check with: \
                      klog acl list{}",
                     self.options.target_args
-                )))
+                )));
             }
-            checked => Ok(checked?),
+            checked => checked?.unwrap_or(1),
+        };
+        if new.replicas.is_some() {
+            return Ok(());
         }
+
+        // A partition lists more replicas while it is reassigned.
+        let counts = topic.partitions.iter().map(|partition| partition.replicas.len());
+        let source = counts.min().and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
+        for replicas in (default.saturating_add(1)..=source).rev() {
+            let candidate = NewTopic { replicas: Some(replicas), ..new.clone() };
+            match self.create(&candidate, true).await {
+                Ok(_) => {
+                    *new = candidate;
+                    break;
+                }
+                Err(error) if is_too_many_replicas(&error) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 
-    async fn create(&self, new: &NewTopic, validate_only: bool) -> Result<(), ClientError> {
+    /// Returns the replication factor, if the broker reports it.
+    async fn create(
+        &self,
+        new: &NewTopic,
+        validate_only: bool,
+    ) -> Result<Option<i16>, ClientError> {
         self.with_supported(&new.configs, async |configs| {
-            let outcomes = self
+            let mut outcomes = self
                 .to
                 .client
                 .admin()
                 .create_topics(&[NewTopic { configs, ..new.clone() }], validate_only)
                 .await?;
-            for (_, outcome) in outcomes {
-                outcome?;
-            }
-            Ok(())
+            let created = outcomes.pop().map(|(_, outcome)| outcome).transpose()?;
+            Ok(created.and_then(|created| created.replicas))
         })
         .await
     }
@@ -167,65 +220,97 @@ impl Mirror<'_> {
     async fn prepare_topic(
         &self,
         topic: &TopicInfo,
-        new: &NewTopic,
+        spec: &mut TopicSpec,
         existing: Option<&TopicInfo>,
     ) -> Result<(), ToolError> {
         let client = self.to.client;
-        let has = match existing {
-            Some(existing) => existing.partitions.len(),
-            None => match self.create(new, false).await {
+        let existing = match existing {
+            Some(existing) => existing.clone(),
+            None => match self.create(&spec.new, false).await {
                 // A retried request or another client created it. Either way it has no checkpoints.
                 Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
                     self.had_records.borrow_mut().remove(&topic.name);
-                    client.wait_for_topic(&topic.name, 1).await?.partitions.len()
+                    client.wait_for_topic(&topic.name, 1).await?
                 }
                 created => {
                     created?;
                     self.had_records.borrow_mut().insert(topic.name.clone(), false);
-                    client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
-                    let entries = describe_or_empty(client, &topic.name).await;
-                    self.warn_lower_retention(&topic.name, &entries, |name| {
-                        new.configs.contains_key(name)
-                    })
-                    .await;
-                    return Ok(());
+                    // The target's defaults are known only now.
+                    client.wait_for_topic(&topic.name, topic.partitions.len()).await?
                 }
             },
         };
-        if has < topic.partitions.len() {
+
+        let changes = self.plan_changes(topic, spec, &existing).await?;
+        if existing.partitions.len() < topic.partitions.len() {
             client
                 .admin()
                 .create_partitions(&topic.name, partition_count(topic), &[], false)
                 .await?;
             client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
         }
-        let before = self.current_overrides(topic, new).await;
-        Ok(self.change(&topic.name, &before, &new.configs).await?)
+        Ok(self.alter(&topic.name, &changes, false).await?)
     }
 
-    /// Returns the target's overrides for configs that the source sets or used to set, or none if
-    /// the request fails. Unchanged configs must not be set again, because brokers before 2.3 lack
+    /// Sets the overrides of `spec` to those that an existing target needs, and returns the changes
+    /// that lead there. Fails if the target would still lose records.
+    ///
+    /// Unchanged configs must not be set again, because brokers before 2.3 lack
     /// IncrementalAlterConfigs.
-    pub(super) async fn current_overrides(&self, topic: &TopicInfo, new: &NewTopic) -> Configs {
-        let entries = describe_or_empty(self.to.client, &topic.name).await;
-        let given = self.applied_configs(&topic.name);
-        let mut before = overrides(&entries);
-        before
-            .retain(|name, value| new.configs.contains_key(name) || given.get(name) == Some(value));
-        self.warn_lower_retention(&topic.name, &entries, |name| {
-            new.configs.contains_key(name) || before.contains_key(name)
-        })
-        .await;
-        let may_matter =
-            self.options.follows || new.configs.keys().any(|name| affects_retention(name));
-        if may_matter && !self.had_records.borrow().contains_key(&topic.name) {
-            let is_empty =
-                tokio::time::timeout(offsets::BEST_EFFORT_TIMEOUT, self.is_empty(&topic.name))
-                    .await
-                    == Ok(Some(true));
-            self.had_records.borrow_mut().insert(topic.name.clone(), !is_empty);
+    pub(super) async fn plan_changes(
+        &self,
+        topic: &TopicInfo,
+        spec: &mut TopicSpec,
+        existing: &TopicInfo,
+    ) -> Result<BTreeMap<String, AlterOp>, ToolError> {
+        let name = &topic.name;
+        let targets = self.describe_target(name).await?;
+        if spec.sources.is_empty() || (targets.is_empty() && !spec.new.configs.is_empty()) {
+            // The topic keeps the configs with which it was created.
+            return Ok(BTreeMap::new());
         }
-        before
+        let applied = self.applied_configs(name);
+        let wanted = target::target_configs(&spec.sources, &targets, &applied);
+        let mut before = overrides(&targets);
+        before.retain(|name, value| wanted.contains_key(name) || applied.get(name) == Some(value));
+
+        let may_matter = self.options.follows || wanted.keys().any(|name| affects_retention(name));
+        if may_matter && !self.had_records.borrow().contains_key(name) {
+            let is_empty = tokio::time::timeout(offsets::BEST_EFFORT_TIMEOUT, self.is_empty(name))
+                .await
+                == Ok(Some(true));
+            self.had_records.borrow_mut().insert(name.clone(), !is_empty);
+        }
+        let changes = self.changes(name, &before, &wanted).await?;
+
+        if !self.options.allows_loss {
+            let after = effective_after(&targets, &to_alter_configs(changes.clone()));
+            target::check_key_partitions(topic, existing, &after)?;
+            let source = (topic, spec.sources.as_slice());
+            target::check_lossless(&self.loss, source, after, topic.partitions.len()).await?;
+        }
+        for (entry, target, source) in lower_limits(&targets, &spec.sources) {
+            let config = &entry.name;
+            if !wanted.contains_key(config) && !before.contains_key(config) {
+                self.reporter.warn(&format!(
+                    "topic '{name}' has {config}={target} in the target and retains less than with \
+                     the source's value {source}"
+                ));
+            }
+        }
+        spec.new.configs = wanted;
+        Ok(changes)
+    }
+
+    /// Returns all configs of a target topic, or none if the broker refuses to describe them.
+    async fn describe_target(&self, topic: &TopicName) -> Result<Vec<ConfigEntry>, ClientError> {
+        let admin = self.to.client.admin();
+        // A broker may not know a new topic yet.
+        let attempt = || admin.topic_configs(topic.as_str());
+        match self.to.client.retry("DescribeConfigs", attempt).await {
+            Err(error) if !error.is_retriable() => Ok(Vec::new()),
+            entries => entries,
+        }
     }
 
     /// Returns whether the target topic is empty, or `None` if a request fails.
@@ -288,40 +373,9 @@ impl Mirror<'_> {
         Ok(())
     }
 
-    /// Warns about target configs that are not mirrored and retain less than the source. Each
-    /// broker default is reported once.
-    async fn warn_lower_retention(
-        &self,
-        topic: &TopicName,
-        targets: &[ConfigEntry],
-        is_mirrored: impl Fn(&str) -> bool,
-    ) {
-        let sources = describe_or_empty(self.from.client, topic).await;
-        for (entry, target, source) in
-            lower_limits(targets, &sources).filter(|(entry, ..)| !is_mirrored(&entry.name))
-        {
-            let name = &entry.name;
-            if entry.source == ConfigSource::Topic {
-                self.reporter.warn(&format!(
-                    "topic '{topic}' has {name}={target} in the target and retains less than with \
-                     the source's value {source}"
-                ));
-            } else if !self.lower_defaults.borrow().contains(name) {
-                self.lower_defaults.borrow_mut().insert(name.clone());
-                self.reporter.warn(&format!(
-                    "topics such as '{topic}' inherit the target's default {name}={target} and \
-                     retain less than with the source's value {source}; to change one topic, run: \
-                     klog topic config set{} {topic} {}",
-                    self.options.target_args,
-                    shell_quote(&format!("{name}={source}"))
-                ));
-            }
-        }
-    }
-
     /// Returns the operations that turn `before` into `now`. Overrides that only the target has are
     /// left alone.
-    pub(super) async fn changes(
+    async fn changes(
         &self,
         topic: &TopicName,
         before: &Configs,
@@ -338,14 +392,27 @@ impl Mirror<'_> {
         Ok(changes)
     }
 
-    async fn change(
+    /// Applies the source's current configs to a target that was given `before`. Returns its new
+    /// overrides.
+    fn sync_topic_configs(
         &self,
         topic: &TopicName,
         before: &Configs,
-        now: &Configs,
-    ) -> Result<(), ClientError> {
-        let changes = self.changes(topic, before, now).await?;
-        self.alter(topic, &changes, false).await
+    ) -> Result<Configs, ClientError> {
+        let sources = self.from.wait(target::source_configs(self.from.client, topic))?;
+        if sources.is_empty() {
+            return Ok(before.clone());
+        }
+        self.to.wait(async {
+            let targets = match self.to.client.admin().topic_configs(topic.as_str()).await {
+                Err(error) if !error.is_retriable() => Vec::new(),
+                entries => entries?,
+            };
+            let now = target::target_configs(&sources, &targets, before);
+            let changes = self.changes(topic, before, &now).await?;
+            self.alter(topic, &changes, false).await?;
+            Ok(now)
+        })
     }
 
     pub(super) async fn alter(
@@ -355,8 +422,7 @@ impl Mirror<'_> {
         validate_only: bool,
     ) -> Result<(), ClientError> {
         self.with_supported(changes, async |changes| {
-            let changes: Vec<AlterConfig> =
-                changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect();
+            let changes = to_alter_configs(changes);
             if changes.is_empty() {
                 return Ok(());
             }
@@ -371,15 +437,18 @@ impl Mirror<'_> {
 
     /// Runs `work`, retrying without each config that the target does not support. Brokers name one
     /// at a time, in the error message.
-    async fn with_supported<T: Clone>(
+    async fn with_supported<T: Clone, R>(
         &self,
         topic_configs: &BTreeMap<String, T>,
-        work: impl AsyncFn(BTreeMap<String, T>) -> Result<(), ClientError>,
-    ) -> Result<(), ClientError> {
+        work: impl AsyncFn(BTreeMap<String, T>) -> Result<R, ClientError>,
+    ) -> Result<R, ClientError> {
         loop {
             let mut known = topic_configs.clone();
             known.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
-            let Err(error) = work(known.clone()).await else { return Ok(()) };
+            let error = match work(known.clone()).await {
+                Ok(result) => return Ok(result),
+                Err(error) => error,
+            };
             let ClientError::Broker { message: Some(message), .. } = &error else {
                 return Err(error);
             };
@@ -405,16 +474,7 @@ impl Mirror<'_> {
         queue.make_contiguous().order_by_key(|(topic, _)| !urgent.contains(topic));
         for _ in 0..queue.len().min(CONFIG_SYNC_TOPICS_MAX.max(urgent.len())) {
             let Some((topic, before)) = queue.pop_front() else { break };
-            let now = match self.from.wait(fetch_overrides(self.from.client, &topic)) {
-                // `new_topic_like` has warned about this.
-                Err(error) if error.is_unsupported() => Ok(before.clone()),
-                now => now,
-            };
-            let changed = match now {
-                Ok(now) => self.to.wait(self.change(&topic, &before, &now)).map(|()| now),
-                Err(error) => Err(error),
-            };
-            match changed {
+            match self.sync_topic_configs(&topic, &before) {
                 Ok(now) => queue.push_back((topic, now)),
                 // The copier detects deleted topics.
                 Err(error) if is_unknown_topic(&error) => queue.push_back((topic, before)),
@@ -455,9 +515,12 @@ impl Mirror<'_> {
     }
 }
 
-/// Returns all configs of a topic, or none if the request fails.
-async fn describe_or_empty(client: &Client, topic: &TopicName) -> Vec<ConfigEntry> {
-    client.admin().topic_configs(topic.as_str()).await.unwrap_or_default()
+fn to_alter_configs(changes: BTreeMap<String, AlterOp>) -> Vec<AlterConfig> {
+    changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect()
+}
+
+fn is_too_many_replicas(error: &ClientError) -> bool {
+    matches!(error.code(), Some(ErrorCode::InvalidReplicationFactor | ErrorCode::PolicyViolation))
 }
 
 /// Returns the effective values of the configs that affect retention.

@@ -168,7 +168,7 @@ fn remove_letters(selected: &mut [OffsetSet], letters: &[LetterId]) -> u64 {
 /// Returns whether a topic holds the state of a broker, a registry or klog. A redrive neither
 /// copies from nor writes to such a topic.
 pub(crate) fn is_reserved(name: &TopicName) -> bool {
-    name.as_str().starts_with("__") || name.as_str() == "_schemas"
+    name.as_str().starts_with("__") || name.as_str() == super::state_topics::SCHEMAS_TOPIC
 }
 
 fn cannot_redrive(message: impl Into<String>) -> ToolError {

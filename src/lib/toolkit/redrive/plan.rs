@@ -60,7 +60,7 @@ impl Redrive {
         let source = endpoint.wait(endpoint.client.refresh_topic(&params.topic, false))?;
         let mut targets = Vec::new();
         if let Some(to) = &params.to {
-            targets.push(Target::find(endpoint, to, &source, reporter)?);
+            targets.push(Target::find(endpoint, to, &source, &params, reporter)?);
         }
 
         let mut ledger = Ledger::of(&source);
@@ -182,12 +182,12 @@ impl Planner<'_> {
             cannot_redrive(format!("its original topic '{}' is not a valid name", excerpt(name)))
                 .hint(HINT)
         })?;
-        let target = Target::find(self.endpoint, &name, &self.plan.source, self.reporter).map_err(
-            |error| match error.client_error() {
-                None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
-                Some(_) => error,
-            },
-        )?;
+        let target =
+            Target::find(self.endpoint, &name, &self.plan.source, &self.plan.params, self.reporter)
+                .map_err(|error| match error.client_error() {
+                    None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
+                    Some(_) => error,
+                })?;
         self.plan.targets.push(target);
         Ok(self.plan.targets.len() - 1)
     }

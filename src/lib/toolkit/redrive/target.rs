@@ -1,6 +1,6 @@
 //! Looks up a topic that dead letters are sent to, and checks records against its configs.
 
-use super::{cannot_redrive, is_reserved};
+use super::{RedriveParams, cannot_redrive, is_reserved};
 use crate::client::{Compression, NewRecord, ProducerConfig, TopicInfo};
 use crate::toolkit::topic_config::{policy_of, value_in};
 use crate::toolkit::{Endpoint, Reporter, ToolError};
@@ -21,12 +21,13 @@ pub struct Target {
 }
 
 impl Target {
-    /// Fetches the metadata and the configs. Never creates the topic. Warns if the broker refuses
-    /// to describe the configs.
+    /// Fetches the metadata and the configs. Never creates the topic. If the broker refuses to
+    /// describe the configs, fails unless `params` allow overwriting newer state.
     pub fn find(
         endpoint: Endpoint<'_>,
         name: &TopicName,
         source: &TopicInfo,
+        params: &RedriveParams,
         reporter: &dyn Reporter,
     ) -> Result<Target, ToolError> {
         let internal = || cannot_redrive(format!("the target '{name}' is an internal topic"));
@@ -46,6 +47,13 @@ impl Target {
         let configs = match endpoint.wait(endpoint.client.admin().topic_configs(name.as_str())) {
             Ok(configs) => configs,
             Err(error) if error.is_retriable() => return Err(error.into()),
+            Err(error) if !params.overwrite => {
+                return Err(ToolError::from(error)
+                    .context(format!("cannot check whether '{name}' is compacted"))
+                    .hint(
+                        "get 'describe-configs' on it, or send without the check with --overwrite",
+                    ));
+            }
             Err(error) => {
                 reporter.warn(&format!(
                     "cannot check whether '{name}' rejects a record, or is compacted and has \

@@ -9,6 +9,7 @@ use crate::client::{Client, ClientError, Consumer, GroupInfo, GroupKind, Isolati
 use crate::toolkit::Reporter;
 use crate::toolkit::format::text::count_of;
 use crate::toolkit::groups::GroupState;
+use crate::toolkit::log_end;
 use crate::toolkit::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::toolkit::range_reader::Ranges;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
@@ -27,7 +28,7 @@ pub struct GroupWait {
     topics: BTreeSet<TopicName>,
     /// Whether a check has seen all subscriptions. A rebalance can hide them.
     has_seen_subscriptions: bool,
-    /// The high watermarks at the start, if the group had no topic then.
+    /// The log end offsets at the start, if the group had no topic then.
     initial_ends: BTreeMap<TopicPartition, (LogVersion, Offset)>,
     obligations: BTreeMap<TopicPartition, Obligation>,
     /// How often the targets of the repartition topics were taken again.
@@ -147,7 +148,7 @@ impl GroupWait {
 
         let tps: Vec<_> = versions.keys().cloned().collect();
         let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?;
-        for (tp, end) in written.end_offsets() {
+        for (tp, end) in log_end::fetch(client, &written).await? {
             if let Some(version) = versions.remove(&tp) {
                 self.initial_ends.insert(tp, (version, end));
             }
@@ -158,8 +159,8 @@ impl GroupWait {
     /// Checks the records that a Kafka Streams application has written to its repartition topics.
     /// Call it once `group` has met all obligations.
     ///
-    /// The application flushes its output before it commits its input, so the present high
-    /// watermarks are the next targets. A record passes each topic at most once, which limits the
+    /// The application flushes its output before it commits its input, so the present log end
+    /// offsets are the next targets. A record passes each topic at most once, which limits the
     /// renewals even if new input keeps arriving.
     async fn check_repartitioned(
         &mut self,
@@ -259,6 +260,7 @@ impl GroupWait {
         let tps: Vec<_> = versions.keys().cloned().collect();
         let written =
             Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?.require_all()?;
+        let log_ends = log_end::fetch(client, &written).await?;
         let stable =
             Watermarks::fetch(&admin, &tps, Isolation::ReadCommitted).await?.require_all()?;
 
@@ -266,6 +268,7 @@ impl GroupWait {
             let Some(((start, end), (_, stable_end))) = written.of(&tp).zip(stable.of(&tp)) else {
                 continue;
             };
+            let log_end = log_ends.get(&tp).copied().unwrap_or(end);
             let state = PartitionState {
                 topic_id: version.topic_id,
                 committed: group.committed.get(&tp).map(|committed| committed.offset),
@@ -273,10 +276,11 @@ impl GroupWait {
                 start,
                 stable_end,
                 end,
+                log_end,
             };
             let target = match self.initial_ends.remove(&tp) {
-                Some((initial, initial_end)) if initial == version => initial_end.min(end),
-                Some(_) | None => end,
+                Some((initial, initial_end)) if initial == version => initial_end.min(log_end),
+                Some(_) | None => log_end,
             };
             self.obligations.entry(tp.clone()).or_insert_with(|| Obligation::new(&state, target));
             states.insert(tp, state);

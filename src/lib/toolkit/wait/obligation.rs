@@ -13,7 +13,7 @@ pub(super) struct Obligation {
     topic_id: Option<TopicId>,
     /// The offsets before it are committed, or were deleted before the wait saw them.
     from: Offset,
-    /// The high watermark when the wait first saw the partition.
+    /// The log end offset when the wait first saw the partition.
     target: Offset,
     /// A consumer commits the offset after this record, which may be far from the target. It is
     /// looked up only once, because compaction may remove it.
@@ -40,7 +40,10 @@ pub(super) struct PartitionState {
     pub(super) is_share_group: bool,
     pub(super) start: Offset,
     pub(super) stable_end: Offset,
+    /// The high watermark.
     pub(super) end: Offset,
+    /// A record is acknowledged with `acks=1` before the high watermark passes it.
+    pub(super) log_end: Offset,
 }
 
 /// The result of [`Obligation::update`].
@@ -96,7 +99,7 @@ impl Obligation {
 
     /// Applies the partition's current state. A second call with the same state changes nothing.
     pub(super) fn update(&mut self, state: &PartitionState) -> Progress {
-        let PartitionState { committed, start, stable_end, end, .. } = *state;
+        let PartitionState { committed, start, stable_end, end, log_end, .. } = *state;
         let target = self.target;
         if self.is_met {
             return Progress::Met;
@@ -104,8 +107,10 @@ impl Obligation {
         if self.is_recreated(state) {
             return Progress::Lost("the topic was deleted and created again".to_owned());
         }
-        if self.last_record.is_none() && end < target {
-            return Progress::Lost(format!("the log was truncated from offset {target} to {end}"));
+        if self.last_record.is_none() && log_end < target {
+            return Progress::Lost(format!(
+                "the log was truncated from offset {target} to {log_end}"
+            ));
         }
 
         if let Some(committed) = committed {
@@ -135,6 +140,8 @@ impl Obligation {
                 Some(committed) => format!("committed offset {committed} of {target}"),
                 None => format!("no committed offset, end offset {target}"),
             })
+        } else if end < target {
+            Progress::Missing(format!("the records from offset {end} are not replicated yet"))
         } else if stable_end < target {
             Progress::Missing(format!("a transaction is open at offset {stable_end}"))
         } else {

@@ -124,7 +124,7 @@ func TestSnapshotsAndLogMaintenance(t *testing.T) {
 	equal(t, consume(), "")
 	ok(klog.RestoreSnapshot("both"))
 	equal(t, consume(), "old\nnew\n")
-	must(klog.Run("topic", "config", "set", "orders", "retention.ms=1"))
+	must(klog.Run("topic", "config", "set", "orders", "retention.ms=1", "-y"))
 	ok(klog.Expire("orders"))
 	equal(t, consume(), "")
 }

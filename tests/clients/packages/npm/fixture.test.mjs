@@ -99,7 +99,7 @@ test('snapshots and log maintenance', async (t) => {
   assert.equal(await consume(), '');
   await klog.restoreSnapshot('both');
   assert.equal(await consume(), 'old\nnew\n');
-  await klog.run(['topic', 'config', 'set', 'orders', 'retention.ms=1']);
+  await klog.run(['topic', 'config', 'set', 'orders', 'retention.ms=1', '-y']);
   await klog.expire('orders');
   assert.equal(await consume(), '');
 });

@@ -145,6 +145,6 @@ def test_snapshots_and_log_maintenance(klog):
     assert klog.run("consume", "orders", "-e") == ""
     klog.restore_snapshot("both")
     assert klog.run("consume", "orders", "-e") == "old\nnew\n"
-    klog.run("topic", "config", "set", "orders", "retention.ms=1")
+    klog.run("topic", "config", "set", "orders", "retention.ms=1", "-y")
     klog.expire("orders")
     assert klog.run("consume", "orders", "-e") == ""

@@ -253,7 +253,7 @@ fn damage_under_a_running_leader_is_repaired() {
 
     let second = segment(&cluster, 1, 1);
     fs::remove_file(segment(&cluster, 1, 0)).unwrap();
-    cluster.sandbox.run("topic config set t retention.ms=1").assert_success();
+    cluster.sandbox.run("topic config set t retention.ms=1 -y").assert_success();
     until("retention passes the removed segment", TEST_TIMEOUT, || {
         (!second.exists()).then_some(())
     });

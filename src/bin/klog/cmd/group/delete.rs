@@ -1,6 +1,6 @@
 //! `klog group delete`.
 
-use klog::client::{ClientError, ErrorCode, concurrently};
+use klog::client::{ClientError, ErrorCode, concurrently, try_concurrently};
 use klog::toolkit::groups::{DEAD, fetch_offsets};
 use serde::Serialize;
 
@@ -84,24 +84,28 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     } else if !groups.is_empty() {
         let yes = args.confirm.yes;
         let admin = session.client.admin();
-        let watched = if yes { &[] } else { &groups[..] };
         let fetch_committed = || {
             session.block_on(concurrently(
-                watched.iter().map(async |group| fetch_offsets(&admin, group).await.ok()),
+                groups.iter().map(async |group| fetch_offsets(&admin, group).await.ok()),
             ))
         };
         let before = fetch_committed();
         session
             .confirm(&format!("Delete {} and all committed offsets?", groups.join(", ")), yes)?;
-        let after = fetch_committed();
-        let mut both = before.into_iter().zip(after).zip(watched);
+        let after = if yes { Vec::new() } else { fetch_committed() };
+        let mut both = before.iter().zip(&after).zip(&groups);
         if let Some((_, group)) =
             both.find(|((before, now), _)| before.is_some() && now.is_some() && before != now)
         {
             return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
         }
 
-        for (group, outcome) in session.block_on(session.client.admin().delete_groups(&groups))? {
+        let deletions = groups.iter().zip(before).map(async |(group, offsets)| {
+            let admin = admin.clone().expecting(offsets.unwrap_or_default());
+            admin.delete_groups(std::slice::from_ref(group)).await
+        });
+        for (group, outcome) in session.block_on(try_concurrently(deletions))?.into_iter().flatten()
+        {
             match outcome {
                 Ok(()) => report.add(DeleteRow::deleted(group)),
                 Err(error) => report.fail(GroupKey { group: &group }, error),

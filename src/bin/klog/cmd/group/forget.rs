@@ -82,12 +82,15 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
     let info = described.pop().map(|(_, info)| info).transpose();
     let share = info.iter().flatten().find(|info| info.kind == GroupKind::Share).cloned();
     let is_share = share.is_some();
-    let mut tps = match share {
+    let (mut tps, committed) = match share {
         Some(info) => {
             let state = session.block_on(GroupState::with_offsets(&admin, info))?;
-            Vec::from_iter(state.partitions())
+            (Vec::from_iter(state.partitions()), state.committed)
         }
-        None => session.block_on(admin.group_offsets(group, None))?.into_keys().collect(),
+        None => {
+            let committed = session.block_on(admin.group_offsets(group, None))?;
+            (committed.keys().cloned().collect(), committed)
+        }
     };
     tps.retain(|tp| topics.contains(&tp.topic.as_str()));
 
@@ -114,6 +117,7 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
             ),
             args.confirm.yes,
         )?;
+        let admin = admin.expecting(committed);
         let outcomes = if is_share {
             session.block_on(admin.delete_share_group_offsets(group, &tps))?
         } else {

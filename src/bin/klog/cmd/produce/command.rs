@@ -144,6 +144,23 @@ pub struct ProduceArgs {
     /// -1h.
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     pub timestamp: Option<WallMs>,
+    /// Write records that are past the retention
+    ///
+    /// The broker deletes them within minutes. By default, the run stops before such a record,
+    /// unless it has created the topic.
+    #[arg(long, hide_short_help = true)]
+    pub allow_expired: bool,
+    /// Set retention.ms=-1 if a record is past it
+    ///
+    /// This is the default for a topic that the run has created.
+    #[arg(long, hide_short_help = true, conflicts_with = "allow_expired")]
+    pub keep_expired: bool,
+    /// Keep the input's partitions in a compacted topic
+    ///
+    /// By default, the run stops before a record whose key maps to another partition, because a
+    /// later tombstone would not delete it.
+    #[arg(long, hide_short_help = true, conflicts_with = "partitioner")]
+    pub keep_partitions: bool,
     /// Send at most N records per second
     #[arg(long, value_name = "N", hide_short_help = true)]
     pub rate: Option<u32>,

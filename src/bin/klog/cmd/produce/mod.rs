@@ -9,6 +9,7 @@ mod deleted_topics;
 mod encoding;
 mod failed_file;
 mod input;
+mod loss;
 mod options;
 mod origins;
 mod sink;

@@ -35,7 +35,10 @@ pub struct Options {
     pub partition: Option<PartitionIndex>,
     /// Whether `--partitioner` is given, which overrides the partitions in the input.
     pub has_partitioner: bool,
+    /// Whether a compacted topic also takes records in other partitions than their keys'.
+    pub keeps_partitions: bool,
     pub timestamp: Option<WallMs>,
+    pub expired: OnExpired,
     pub rate: Option<u32>,
     pub create: Option<CreateSpec>,
     pub txn: Option<TxnOptions>,
@@ -45,6 +48,17 @@ pub struct Options {
     pub tee: Option<Vec<u8>>,
     /// The client properties that flags set.
     pub properties: Vec<(&'static str, String)>,
+}
+
+/// What to do with a record that is older than the retention of a topic.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum OnExpired {
+    /// Like `Keep` in a topic that the run has created. In any other, stop.
+    Stop,
+    /// Set `retention.ms=-1`.
+    Keep,
+    /// Write it anyway.
+    Allow,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -139,6 +153,8 @@ impl Options {
             framing,
             partition: args.partition.map(partition).transpose()?,
             has_partitioner: args.partitioner.is_some(),
+            keeps_partitions: args.keep_partitions,
+            expired: on_expired(&args),
             txn: txn(&args)?,
             key_schema: args.key_schema,
             value_schema: args.value_schema,
@@ -191,6 +207,16 @@ fn check_outputs(args: &ProduceArgs, input: &Input, json: bool) -> Result<(), Fa
         return Err(Failure::usage(message).hint("write to another file"));
     }
     Ok(())
+}
+
+fn on_expired(args: &ProduceArgs) -> OnExpired {
+    if args.allow_expired {
+        OnExpired::Allow
+    } else if args.keep_expired {
+        OnExpired::Keep
+    } else {
+        OnExpired::Stop
+    }
 }
 
 fn txn(args: &ProduceArgs) -> Result<Option<TxnOptions>, Failure> {

@@ -1,7 +1,6 @@
 //! Applies the flags to each record and passes it to the producer.
 
 use std::borrow::Cow;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,8 +12,6 @@ use klog::schema::Schema;
 use klog::toolkit::format::input::TableSchema;
 use klog::toolkit::format::output::OutputFormat;
 use klog::toolkit::format::record::InputRecord;
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::retention::RetentionCheck;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::encoding::RecordEncoder;
@@ -33,9 +30,6 @@ use crate::session::Session;
 const WAKEUP_DELAY_MAX: Duration = Duration::from_millis(10);
 /// See [`Sink::check_after_ms`].
 const CHECK_AFTER_MS: u64 = 100;
-
-/// Records younger than this at startup are not checked against the topic's retention.
-const RETENTION_CHECK_AGE_MS: i64 = 60_000;
 
 /// The hint for errors that mean that the transaction no longer exists.
 const TRANSACTION_ENDED_HINT: &str = "the transaction was ended by another client, or timed out; \
@@ -60,15 +54,7 @@ pub struct Sink<'a> {
     /// The pending output of `-T`.
     tee_buffer: Vec<u8>,
     has_shown_partition_hint: bool,
-    /// Whether to compare the partitions in the input with those of the keys. False after the first
-    /// warning.
-    checks_key_partitions: bool,
     reports_timestamps: bool,
-    /// The timestamps that are old enough to check against retention. Empty with `-q`, and after
-    /// the first notice.
-    retention_check_range: Range<WallMs>,
-    retention: RetentionCheck,
-    out: Output,
     rate_limiter: Option<RateLimiter>,
     /// Whether a transaction is open.
     is_open: bool,
@@ -132,15 +118,7 @@ impl<'a> Sink<'a> {
             stdout,
             tee_buffer: Vec::new(),
             has_shown_partition_hint: false,
-            checks_key_partitions: options.partition.is_none(),
             reports_timestamps: options.report.as_ref().is_some_and(OutputFormat::shows_time),
-            retention_check_range: WallMs(0)..WallMs(if out.quiet {
-                0
-            } else {
-                now_ms() - RETENTION_CHECK_AGE_MS
-            }),
-            retention: RetentionCheck::default(),
-            out,
             rate_limiter: options.rate.map(|rate| RateLimiter {
                 period: Duration::from_secs(1) / rate,
                 due: Instant::now(),
@@ -260,36 +238,21 @@ impl<'a> Sink<'a> {
 
         let topic = self.options.topic.as_ref().map(TopicName::as_str).or(parsed.topic.as_deref());
         let writer = match (&mut self.fixed_writer, topic) {
-            (Some(writer), _) => Ok(writer),
+            (Some(writer), _) => Ok((writer, &mut self.writers.guard)),
             (None, Some(topic)) => self.writers.get_or_open(&self.producer, topic),
             (None, None) => {
                 Err(Failure::failed("no_topic", "no topic in the record or on the command line"))
             }
         };
-        let writer = match writer {
-            Ok(writer) => writer,
+        let (writer, guard) = match writer {
+            Ok(opened) => opened,
             Err(failure) => {
                 self.tracker.reject(number, topic, &record, failure);
                 return Ok(());
             }
         };
 
-        if let Some(time) = timestamp.filter(|time| self.retention_check_range.contains(time)) {
-            let notice =
-                self.retention.check(None, (self.session.endpoint(), writer.topic()), time);
-            if let Some(text) = notice {
-                self.out.info(format!(
-                    "topic {text}{}",
-                    if self.options.topic.is_none() {
-                        "; other topics were not checked"
-                    } else {
-                        ""
-                    }
-                ));
-                // Checking more topics would cost a request each and repeat the notice.
-                self.retention_check_range.end = self.retention_check_range.start;
-            }
-        }
+        guard.check(writer, &record, number)?;
 
         if let Some(rate_limiter) = &mut self.rate_limiter {
             rate_limiter.on_send(Instant::now());
@@ -307,25 +270,6 @@ impl<'a> Sink<'a> {
                 pushed => break pushed,
             }
         };
-
-        if self.checks_key_partitions
-            && let (Ok(_), Some(kept), Some(key)) = (&pushed, partition, record.key)
-            && let Some(of_key) = self
-                .session
-                .client
-                .config()
-                .producer
-                .partitioner
-                .partition_of_key(key, writer.partitions_count())
-            && of_key != kept
-        {
-            self.checks_key_partitions = false;
-            self.out.warn(format!(
-                "record {number} keeps partition {kept} from the input, but its key maps to \
-                 {}-{of_key}; to partition all records by key, use --partitioner murmur2",
-                writer.topic()
-            ));
-        }
 
         match pushed {
             Ok(_) => self.tracker.count_sent(),
@@ -529,10 +473,10 @@ impl<'a> Sink<'a> {
         if self.session.client.config().producer.acks == Acks::None {
             self.session.block_on(self.producer.flush())?;
             for broker in self.session.block_on(self.producer.disconnected_brokers()) {
-                self.out.warn(format!(
-                    "broker {broker} closed the connection, so records may have been lost; use \
-                     --acks 1 or all to see errors"
-                ));
+                let message =
+                    format!("broker {broker} closed the connection, so records may have been lost");
+                let failure = Failure::failed("not_stored", message);
+                self.tracker.report_input_error(failure.hint("use --acks 1 or all to see errors"));
             }
         }
         Ok(self.session.block_on(self.producer.close())?)

@@ -182,7 +182,7 @@ impl DeliveryTracker {
         time
     }
 
-    /// Reports input that could not be read. No record counts as failed.
+    /// Reports a failure that concerns no single record, such as unreadable input.
     pub fn report_input_error(&self, failure: Failure) {
         self.state().report_failure(self.out, failure, 0);
     }

@@ -10,6 +10,7 @@ use klog::types::{TopicName, TopicPartition};
 
 use super::auto_create;
 use super::command::CreateSpec;
+use super::loss::LossGuard;
 use super::options::Options;
 use crate::error::{self, Failure};
 use crate::output::Output;
@@ -33,6 +34,7 @@ pub struct TopicWriters<'a> {
     create: Option<&'a CreateSpec>,
     out: Output,
     writers: BTreeMap<String, TopicWriter>,
+    pub guard: LossGuard<'a>,
     /// The topics that could not be opened, each with the time of the next attempt and the error.
     missing: BTreeMap<String, (Instant, String)>,
     /// The topics that this run created with the default partition count, each with its new count
@@ -53,6 +55,7 @@ impl<'a> TopicWriters<'a> {
             create: options.create.as_ref(),
             out,
             writers: BTreeMap::new(),
+            guard: LossGuard::new(session, options),
             missing: BTreeMap::new(),
             growable: BTreeMap::new(),
             partition_missing_at: BTreeMap::new(),
@@ -61,13 +64,13 @@ impl<'a> TopicWriters<'a> {
         }
     }
 
-    /// Returns the writer for a topic that a record names. A cached failure has no hint, so the
-    /// hint is printed only once.
+    /// Returns the writer for a topic that a record names, and [`Self::guard`]. A cached failure
+    /// has no hint, so the hint is printed only once.
     pub fn get_or_open(
         &mut self,
         producer: &Producer,
         topic: &str,
-    ) -> Result<&mut TopicWriter, Failure> {
+    ) -> Result<(&mut TopicWriter, &mut LossGuard<'a>), Failure> {
         if !self.writers.contains_key(topic) {
             if let Some((_, reason)) =
                 self.missing.get(topic).filter(|(until, _)| Instant::now() < *until)
@@ -97,7 +100,8 @@ impl<'a> TopicWriters<'a> {
                 }
             }
         }
-        Ok(self.writers.get_mut(topic).expect("the writer was just inserted"))
+        let writer = self.writers.get_mut(topic).expect("the writer was just inserted");
+        Ok((writer, &mut self.guard))
     }
 
     /// Fetches a topic's metadata, and retries for `delivery.timeout.ms`. All records share that
@@ -224,6 +228,7 @@ impl<'a> TopicWriters<'a> {
     /// Reports the new topic, because its name may be a typo.
     fn on_created(&mut self, topic: &TopicName) {
         self.out.info(format!("created topic '{topic}'"));
+        self.guard.on_created(topic);
         if self.create.is_none_or(|create| create.partitions.is_none()) {
             self.growable.insert(topic.clone(), None);
         }

@@ -12,8 +12,8 @@ use klog::client::{
 use klog::cluster::{Topic, declared_topics};
 use klog::config::Scope as ConfigScope;
 use klog::toolkit::reassignment::{self, ReplicaChange};
-use klog::toolkit::redrive::LEDGER_PREFIX;
 use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
+use klog::toolkit::{retention, state_topics};
 use klog::types::{BrokerId, TopicName, TopicNameError};
 use serde::Serialize;
 
@@ -26,10 +26,6 @@ use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, Row, count_of, list_of, or_dash};
 use crate::session::Session;
-
-/// A schema registry creates this topic itself, so files rarely declare it. Without it, records
-/// that use a schema cannot be decoded.
-const SCHEMAS_TOPIC: &str = "_schemas";
 
 /// The desired topics. A property that the file omits is left unchanged, or gets the broker's
 /// default.
@@ -122,8 +118,8 @@ pub fn command() -> Subcommand {
             "File format:\ntopics: {NAME: {partitions: N, replicas: N, configs: {KEY: VALUE}}}\n\n\
              Only differences are applied. Anything that the file omits is left unchanged unless \
              --prune is given. The command asks for confirmation before it prunes, lowers a \
-             replication factor, or changes retention or cleanup.policy in a way that deletes \
-             records.",
+             replication factor, grows a compacted topic, or changes retention or cleanup.policy \
+             in a way that deletes records.",
         )
         .examples(&[(
             "klog topic apply -f topics.yaml --dry-run",
@@ -167,7 +163,7 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             if path == "-" { "stdin" } else { path }
         ));
     }
-    confirm(&session, &steps, args.confirm.yes)?;
+    confirm(&session, &cluster, &steps, args.confirm)?;
     perform_all(&session, steps, dry_run)
 }
 
@@ -305,11 +301,9 @@ fn plan(
         }
     }
     if prune {
-        let is_prunable = |topic: &TopicInfo| {
-            !topic.internal
-                && topic.name.as_str() != SCHEMAS_TOPIC
-                && !topic.name.as_str().starts_with(LEDGER_PREFIX)
-        };
+        // Their users create the topics that hold state, so files rarely declare them.
+        let is_prunable =
+            |topic: &TopicInfo| !topic.internal && state_topics::dependents(&topic.name).is_none();
         let extra = cluster
             .topics
             .values()
@@ -334,6 +328,9 @@ fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let to = wanted.partitions.filter(|to| *to != from)?;
     let topic = topic.name.clone();
     if from < to {
+        if let Err(error) = state_topics::check_growable(&topic) {
+            return Some(Step::Impossible { topic, reason: error.message });
+        }
         return Some(Step::Grow { topic, from, to });
     }
     let current = count_of(u64::from(from.unsigned_abs()), "partition");
@@ -427,9 +424,24 @@ fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
     groups
 }
 
-/// Asks for confirmation if any step removes data, configs or replicas.
-fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
+/// Asks for confirmation if any step removes data, configs or replicas, or grows a compacted topic.
+fn confirm(
+    session: &Session,
+    cluster: &Cluster,
+    steps: &[Step],
+    confirm: ConfirmArgs,
+) -> anyhow::Result<()> {
     let out = session.out;
+    let yes = confirm.yes;
+    let mut questions = Vec::new();
+    for step in steps {
+        if let Step::Grow { topic, .. } = step
+            && let Some(topic) = cluster.topics.get(topic)
+        {
+            questions.extend(session.block_on(retention::growth_question(&session.client, topic))?);
+        }
+    }
+
     let removals = steps
         .iter()
         .filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. }))
@@ -441,7 +453,11 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
         .filter(|step| matches!(step, Step::Replicas { from, to, .. } if to < from))
         .map(Step::topic)
         .collect();
-    if removals == 0 && less_retention.is_empty() && fewer_replicas.is_empty() {
+    if removals == 0
+        && less_retention.is_empty()
+        && fewer_replicas.is_empty()
+        && questions.is_empty()
+    {
         return Ok(());
     }
 
@@ -456,7 +472,6 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
         )
         .collect();
     let unset_count = removals - deleted.len();
-    let mut questions = Vec::new();
     if !deleted.is_empty() {
         questions.push(format!("Delete {} and all records?", deleted.join(", ")));
     }
@@ -470,14 +485,8 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
     if unset_count > 0 {
         questions.push(format!("Remove {}?", count_of(unset_count as u64, "config override")));
     }
-    let question = questions.join(" ");
-
-    if out.dry_run {
-        // Show the question now, because a later run with -y would never show it.
-        out.info(format!("a real run would prompt: {question}"));
-        return Ok(());
-    }
-    Ok(session.confirm_for_topics(&question, yes, &steps.iter().map(Step::topic).collect())?)
+    let topics = steps.iter().map(Step::topic).collect();
+    Ok(super::confirm_or_preview(session, &questions.join(" "), confirm, &topics)?)
 }
 
 /// Sends one request, or validates it in a dry run. Returns the text for the result column.

@@ -2,18 +2,19 @@
 
 use std::time::{Duration, Instant};
 
-use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
+use klog::client::{AlterConfig, AlterOp, ClientError, ConfigEntry, ConfigResource, ConfigSource};
 use klog::config::Scope as ConfigScope;
+use klog::toolkit::retention::LossCheck;
+use klog::toolkit::state_topics;
 use klog::toolkit::topic_config::{
-    affects_retention, may_retain_less, policy_of, retains_less, value_after, values_equal,
+    affects_retention, effective, effective_after, value_after, values_equal,
 };
+use klog::types::TopicName;
 use serde::Serialize;
 
 use super::DETAILS_TIMEOUT;
-use crate::args::{self, KeyValue, items};
-use crate::cmd::config_entry::{
-    ConfigRow, assigned_values, display_value, note_ineffective_configs,
-};
+use crate::args::{self, ConfirmArgs, KeyValue, items};
+use crate::cmd::config_entry::{ConfigRow, assigned_values, note_ineffective_configs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
@@ -40,9 +41,8 @@ struct SetArgs {
     /// Config keys and values
     #[arg(value_name = "KEY=VALUE", required = true, value_parser = args::key_value)]
     value: Vec<KeyValue>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 #[derive(clap::Args)]
@@ -52,9 +52,8 @@ struct UnsetArgs {
     /// Config keys
     #[arg(required = true)]
     key: Vec<String>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 /// A config with the value that a dry run would give it.
@@ -78,6 +77,7 @@ impl Row for PlannedRow {
 
 pub fn command() -> Subcommand {
     Subcommand::group("config", "Show and change topic configs")
+        .details("A change asks for confirmation if it would delete records that the topic holds.")
         .examples(&[(
             "klog topic config set orders cleanup.policy=compact",
             "Enable log compaction",
@@ -165,34 +165,44 @@ fn unknown_config(topic: &str, key: &str) -> Failure {
 fn apply(args: SetArgs, ctx: &Context, op: fn(String) -> AlterOp) -> anyhow::Result<()> {
     let changes: Vec<_> =
         args.value.into_iter().map(|(name, value)| AlterConfig { name, op: op(value) }).collect();
-    alter(ctx, &args.topic, &changes, args.dry_run)
+    alter(ctx, &args.topic, &changes, args.confirm)
 }
 
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
     let changes: Vec<_> =
         args.key.into_iter().map(|name| AlterConfig { name, op: AlterOp::Delete }).collect();
-    alter(ctx, &args.topic, &changes, args.dry_run)
+    alter(ctx, &args.topic, &changes, args.confirm)
 }
 
 /// Applies the changes atomically, then prints the new values.
-fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> anyhow::Result<()> {
+fn alter(
+    ctx: &Context,
+    topic: &str,
+    changes: &[AlterConfig],
+    confirm: ConfirmArgs,
+) -> anyhow::Result<()> {
     let out = ctx.out;
+    let ConfirmArgs { yes, dry_run } = confirm;
     let session = Session::open_current(ctx)?;
-    let before = if changes.iter().any(|change| affects_retention(&change.name)) {
-        session.topic_configs(topic).ok()
-    } else {
-        None
+    let send = |validate_only| {
+        let admin = session.client.admin();
+        let resource = ConfigResource::topic(topic);
+        session.block_on(admin.alter_configs(&resource, changes, validate_only)).map_err(|error| {
+            error::from_config_request(error, Some(ConfigScope::Topic), assigned_values(changes))
+        })
     };
 
-    session
-        .block_on(session.client.admin().alter_configs(
-            &ConfigResource::topic(topic),
-            changes,
-            dry_run,
-        ))
-        .map_err(|error| {
-            error::from_config_request(error, Some(ConfigScope::Topic), assigned_values(changes))
-        })?;
+    let may_ask = (dry_run || !yes) && changes.iter().any(|it| affects_retention(&it.name));
+    if may_ask || dry_run {
+        send(true)?;
+    }
+    if may_ask && let Some(question) = loss_question(&session, topic, changes)? {
+        super::confirm_or_preview(&session, &question, confirm, &[topic].into())?;
+    }
+    if !dry_run {
+        send(false)?;
+    }
+
     let described =
         session.block_on(session.client.admin().configs_of(ConfigResource::topic(topic), true));
     note_ineffective_configs(
@@ -225,7 +235,6 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
         );
     }
 
-    note_reduced_retention(before.unwrap_or_default(), &entries, topic, out);
     show(
         &entries,
         out,
@@ -234,33 +243,32 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
     )
 }
 
-/// Prints a note for each config that retains fewer records than `before`.
-fn note_reduced_retention(
-    before: Vec<ConfigEntry>,
-    entries: &[ConfigEntry],
+/// Returns the question to ask if the changes would delete existing records.
+fn loss_question(
+    session: &Session,
     topic: &str,
-    out: Output,
-) {
-    for ConfigEntry { name, value, .. } in before {
-        let was = value.unwrap_or_default();
-        let now = entries
-            .iter()
-            .find(|entry| entry.name == name)
-            .and_then(|entry| entry.value.as_deref());
-        if !is_inactive(entries, &name)
-            && now.is_some_and(|now| retains_less(policy_of(entries), &name, now, &was))
-        {
-            out.info(format!(
-                "this change may soon delete existing records of topic '{topic}' ({name} was \
-                 {was})"
-            ));
-        }
+    changes: &[AlterConfig],
+) -> anyhow::Result<Option<String>> {
+    let name = TopicName::new(topic).map_err(ClientError::from)?;
+    let info = session.block_on(session.client.refresh_topic(&name, false))?;
+    let entries = match session.topic_configs(topic) {
+        Err(error) if error.is_unsupported() => Vec::new(),
+        entries => entries?,
+    };
+    let after = effective_after(&entries, changes);
+    let loss = LossCheck::new(&session.client);
+    let deleting = session.block_on(loss.deleting_configs(&info, &effective(&entries), &after));
+    if deleting.is_empty() {
+        return Ok(None);
     }
-}
 
-/// Returns whether `name` is a retention limit on a compact-only topic, which ignores it.
-fn is_inactive(entries: &[ConfigEntry], name: &str) -> bool {
-    name.starts_with("retention.") && policy_of(entries) == "compact"
+    let assignment = |name: &&str| Some(format!("{name}={}", after.get(*name)?));
+    let configs = Vec::from_iter(deleting.iter().filter_map(assignment)).join(" and ");
+    let state = state_topics::dependents(&name).map(|text| format!("{text}. ")).unwrap_or_default();
+    Ok(Some(format!(
+        "{state}With {configs}, the brokers would delete existing records of topic '{topic}'. \
+         Apply the change?"
+    )))
 }
 
 /// Prints the current and the planned values.
@@ -277,16 +285,6 @@ fn show_plan(
             continue;
         };
         let to = value_after(entry, &change.op);
-
-        if !is_inactive(entries, &entry.name)
-            && may_retain_less(policy_of(entries), entry, &change.op)
-        {
-            out.info(format!(
-                "this change might delete existing records of topic '{topic}' ({} is currently {})",
-                entry.name,
-                display_value(entry)
-            ));
-        }
         report.add(PlannedRow { current: ConfigRow::of(entry), to });
     }
     report.finish()

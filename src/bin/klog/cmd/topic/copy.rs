@@ -1,16 +1,16 @@
 //! `klog topic copy`.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, ErrorCode, Partitioner, TopicInfo};
+use klog::client::{ClientError, ErrorCode, NewTopic, Partitioner, TopicInfo};
 use klog::config::Scope as ConfigScope;
 use klog::toolkit::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::toolkit::copy::{
-    CLIENT_PROPERTIES, Copier, CopyOutcome, check_schema_conflicts, require_acks, target_deleted,
+    CLIENT_PROPERTIES, Copier, CopyOutcome, check_schema_conflicts, require_acks, target,
+    target_deleted,
 };
-use klog::toolkit::topic_config::{
-    lower_limits, new_topic_like, policy_of, try_describe, value_in,
-};
+use klog::toolkit::retention::LossCheck;
+use klog::toolkit::topic_config::{effective, overrides};
 use klog::toolkit::{ToolError, ToolErrorKind, offsets};
 use klog::types::TopicName;
 use serde_json::json;
@@ -73,6 +73,38 @@ struct CopyArgs {
     txn: Option<String>,
     #[command(flatten)]
     filter: FilterArgs,
+    #[command(flatten)]
+    safety: SafetyArgs,
+}
+
+/// The flags that `klog mirror` has too.
+#[derive(clap::Args)]
+pub struct SafetyArgs {
+    /// Copy even if the target would lose records
+    ///
+    /// Without it, the copy fails if the target's configs would delete records that the source
+    /// retains, or replace their timestamps.
+    #[arg(long)]
+    pub allow_loss: bool,
+    #[command(flatten)]
+    pub wait: SourceWaitArgs,
+}
+
+/// The flag of the subcommands that first wait until their source can be read to its end.
+#[derive(clap::Args)]
+pub struct SourceWaitArgs {
+    /// Wait for open transactions [default: 30s]
+    ///
+    /// A transaction that is open at the start hides all later records of its partition. The
+    /// command fails if it is still open after this time.
+    #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+    timeout: Option<Duration>,
+}
+
+impl SourceWaitArgs {
+    pub fn timeout(&self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_secs(30))
+    }
 }
 
 impl CopyArgs {
@@ -87,9 +119,8 @@ pub fn command() -> Subcommand {
         .details(
             "Keys, values, headers and timestamps are preserved. Records keep their partition if \
              both topics have the same partition count, and their compression codec unless -X \
-             compression.type is set. A target with message.timestamp.type=LogAppendTime, which \
-             it can inherit from the source, overwrites timestamps; use -c \
-             message.timestamp.type=CreateTime to keep them.\n\n\
+             compression.type is set. A new target gets the source's configs, except those that \
+             would replace or reject timestamps.\n\n\
              With --txn, each record is copied exactly once, even if the copy is stopped, killed \
              or repeated. The source offsets are committed to a group named ID in the same \
              transactions as the records. By default they expire a week after the last run \
@@ -145,8 +176,13 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         range: filter.range,
         filter_hash: filter.hash,
         copies_records: !args.no_records,
+        timeout: args.safety.wait.timeout(),
     };
     let plan = CopyPlan::new(endpoint, params, &out).map_err(explain)?;
+    if let Some(existing) = &plan.existing_target {
+        check_existing_target(&session, &args, &plan, existing)?;
+    }
+    plan.wait_for_source()?;
 
     let mut early = None;
     if txn.is_some() && plan.existing_target.is_none() && !args.no_records {
@@ -160,10 +196,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 
     let target_partitions = match &plan.existing_target {
-        Some(existing) => {
-            check_existing_target(&session, &args, &plan, existing)?;
-            existing.partitions.len()
-        }
+        Some(existing) => existing.partitions.len(),
         None => create_target(&session, &args, &plan.source, &to)?.partitions.len(),
     };
     if args.no_records {
@@ -177,11 +210,10 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
             (shutdown, Copier::new(endpoint, endpoint, txn, &out)?)
         }
     };
-    let total = plan.start(&mut copier, target_partitions).map_err(explain)?;
-    if !plan.resumes {
-        let explicit: Vec<&str> = args.overrides().map(|(name, _)| name).collect();
-        warn_lower_retention(&session, &plan.source, (&to, target_partitions), &explicit, out);
+    if args.safety.allow_loss {
+        copier.allow_expired();
     }
+    let total = plan.start(&mut copier, target_partitions).map_err(explain)?;
     copy_records(copier, &mut shutdown, params, &filter, total, out)
 }
 
@@ -238,12 +270,38 @@ fn check_existing_target(
         let endpoint = session.endpoint();
         check_schema_conflicts(endpoint, &plan.source, endpoint, existing, hint)?;
     }
+    if !args.no_records && !args.safety.allow_loss {
+        check_lossless(session, args, &plan.source, existing)?;
+    }
     if args.txn.is_some() && !plan.resumes {
         session.out.info(format!(
             "copying all of {from}: found no earlier run with this transactional id"
         ));
     }
     Ok(())
+}
+
+/// Fails if the configs of an existing target would lose records or timestamps. Those of `-c` are
+/// the user's choice.
+fn check_lossless(
+    session: &Session,
+    args: &CopyArgs,
+    source: &TopicInfo,
+    existing: &TopicInfo,
+) -> anyhow::Result<()> {
+    let describe = |topic: &TopicInfo| match session.topic_configs(topic.name.as_str()) {
+        Err(error) if !error.is_retriable() => Ok(Vec::new()),
+        entries => entries,
+    };
+    let sources = describe(source)?;
+    let mut targets = effective(&describe(existing)?);
+    targets.retain(|name, _| args.overrides().all(|(chosen, _)| chosen != name));
+
+    let loss = LossCheck::new(&session.client);
+    let count = existing.partitions.len();
+    let checked =
+        session.block_on(target::check_lossless(&loss, (source, &sources), targets, count));
+    Ok(checked.map_err(|error| error.context(format!("cannot copy into '{}'", existing.name)))?)
 }
 
 /// Creates the target like the source, except for `-p`, `-r` and `-c`.
@@ -254,10 +312,22 @@ fn create_target(
     to: &TopicName,
 ) -> anyhow::Result<TopicInfo> {
     let count = args.partitions.unwrap_or(i32::try_from(source.partitions.len())?);
-    let mut new = session.block_on(new_topic_like(&session.client, source, &session.out))?;
-    new.name = to.to_string();
-    new.partitions = Some(count);
-    new.replicas = args.replicas;
+    let sources = session.block_on(target::source_configs(&session.client, &source.name))?;
+    let mut configs = if args.no_records && !sources.is_empty() {
+        overrides(&sources)
+    } else {
+        // Both topics inherit the same defaults.
+        target::new_target_configs(&source.name, &sources, &sources, &session.out)
+    };
+    let target_count = usize::try_from(count).unwrap_or(0);
+    target::keep_capacity(&sources, &mut configs, source.partitions.len(), target_count);
+    let mut new = NewTopic {
+        name: to.to_string(),
+        partitions: Some(count),
+        replicas: args.replicas,
+        configs,
+        ..NewTopic::default()
+    };
     if new.replicas.is_none() {
         let reassignments =
             Reassignments::fetch(session, [source], session.client.config().api_timeout);
@@ -370,43 +440,6 @@ pub(super) fn connect(config: SessionConfig) -> anyhow::Result<Session> {
     require_acks(session.endpoint())?;
     session.prefer_current();
     Ok(session)
-}
-
-/// Warns about configs with which the target retains less than the source, unless the user set
-/// them. `count` is the target's partition count. Time-based retention is checked as the records
-/// are copied.
-fn warn_lower_retention(
-    session: &Session,
-    source: &TopicInfo,
-    (to, count): (&TopicName, usize),
-    explicit: &[&str],
-    out: Output,
-) {
-    const BYTES: &str = "retention.bytes";
-    let from = &source.name;
-    let sources = try_describe(session.endpoint(), [from]).pop().flatten().unwrap_or_default();
-    let targets = try_describe(session.endpoint(), [to]).pop().flatten().unwrap_or_default();
-
-    // The limit applies per partition.
-    let capacity = |entries, count: usize| {
-        Some(u128::from(value_in(entries, BYTES)?.parse::<u64>().ok()?) * count as u128)
-    };
-    let source_capacity = capacity(&sources, source.partitions.len()).unwrap_or(u128::MAX);
-    let target_capacity = capacity(&targets, count).unwrap_or(u128::MAX);
-    let is_smaller = target_capacity < source_capacity
-        && !sources.is_empty()
-        && policy_of(&targets).contains("delete");
-    let lower = lower_limits(&targets, &sources)
-        .map(|(entry, ..)| entry.name.as_str())
-        .filter(|name| !name.starts_with("retention."));
-    for name in lower.chain(is_smaller.then_some(BYTES)).filter(|name| !explicit.contains(name)) {
-        let value = value_in(&targets, name).unwrap_or_default();
-        let partitions = count_of(count as u64, "partition");
-        out.warn(format!(
-            "target topic '{to}' has {name}={value} with {partitions} and may delete records that \
-             {from} retains"
-        ));
-    }
 }
 
 /// Describes the state of the target after a failed run.

@@ -77,27 +77,16 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let mut report = Report::new(out, "topics");
     let if_exists = args.if_exists;
-    let is_internal = names.iter().any(TopicName::is_internal);
+    let dependents = super::describe_dependents(&session, &names, args.confirm);
     if args.confirm.dry_run {
-        if is_internal {
-            out.info(
-                "deleting an internal topic would also delete committed offsets or transaction \
-                 state",
-            );
-        }
         for name in &names {
             report.add(DeleteRow::planned(name.as_str()));
         }
     } else if !names.is_empty() {
         let list = names.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ");
-        let warning = if is_internal {
-            " This also deletes committed offsets or transaction state."
-        } else {
-            ""
-        };
         let topics = names.iter().map(TopicName::as_str).collect();
         session.confirm_for_topics(
-            &format!("Delete {list} and all records?{warning}"),
+            &format!("{dependents}Delete {list} and all records?"),
             args.confirm.yes,
             &topics,
         )?;

@@ -15,7 +15,7 @@ use super::{DETAILS_TIMEOUT, TopicSelector};
 use crate::cmd::config_entry::{ConfigRow, display_value, source_name};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error;
+use crate::error::{self, FAILED, SilentExit};
 use crate::output::Output;
 use crate::output::keys::NameKey;
 use crate::output::report::{Item, Report, Row, list_of, or_dash};
@@ -185,11 +185,13 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         .iter()
         .filter(|topic| health.is_none() || partitions.contains_key(topic.name.as_str()))
         .collect();
-    let readers = if args.groups {
+    let (readers, has_all_groups) = if args.groups {
         let names: Vec<_> = shown.iter().map(|topic| topic.name.clone()).collect();
-        Some(session.block_on(groups::readers(&session.client, &names, &out))?)
+        let (readers, is_complete) =
+            session.block_on(groups::readers(&session.client, &names, &out))?;
+        (Some(readers), is_complete)
     } else {
-        None
+        (None, true)
     };
 
     let mut report = Report::new(out, "topics");
@@ -231,7 +233,8 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         out.line("")?;
         out.print_rows(readers.iter().map(ReaderRow::of))?;
     }
-    outcome
+    outcome?;
+    if has_all_groups { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }
 
 /// Fetches the offsets of all partitions, and returns the partitions that `health` selects.

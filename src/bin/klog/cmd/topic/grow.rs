@@ -1,9 +1,10 @@
 //! `klog topic grow`.
 
+use klog::toolkit::{retention, state_topics};
 use klog::types::TopicName;
 use serde::Serialize;
 
-use crate::args::{self, Assignment};
+use crate::args::{self, Assignment, ConfirmArgs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
@@ -22,9 +23,8 @@ struct GrowArgs {
     /// Commas separate partitions, and colons separate the broker IDs of one partition.
     #[arg(long, value_name = "IDS,…", value_parser = args::assignment)]
     assign: Option<Assignment>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
 }
 
 #[derive(Clone, Copy)]
@@ -60,19 +60,20 @@ pub fn command() -> Subcommand {
     Subcommand::new("grow", "Add partitions to a topic", run)
         .details(
             "Changing the partition count changes which partition a key maps to. Existing records \
-             are not moved.",
+             are not moved, so a compacted topic with records needs confirmation.",
         )
         .examples(&[
             ("klog topic grow orders 12", "Increase the partition count to 12"),
             ("klog topic grow orders +2", "Add two partitions"),
         ])
-        .acls(&[(Resource::Topic, "alter")])
+        .acls(&[(Resource::Topic, "alter describe-configs")])
 }
 
 fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
     let topic = TopicName::new(&args.topic).map_err(klog::client::ClientError::from)?;
     let out = ctx.out;
-    let dry_run = args.dry_run;
+    let ConfirmArgs { yes, dry_run } = args.confirm;
+    state_topics::check_growable(&topic)?;
     let assignment = args.assign.unwrap_or_default();
 
     let session = Session::open_current(ctx)?;
@@ -85,12 +86,25 @@ fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     };
 
-    session.block_on(session.client.admin().create_partitions(
-        &topic,
-        count,
-        &assignment,
-        dry_run,
-    ))?;
+    let admin = session.client.admin();
+    let send = |validate_only| {
+        session.block_on(admin.create_partitions(&topic, count, &assignment, validate_only))
+    };
+    let question = if dry_run || !yes {
+        session.block_on(retention::growth_question(&session.client, &current))?
+    } else {
+        None
+    };
+    if dry_run || question.is_some() {
+        send(true)?;
+    }
+    if let Some(question) = question {
+        super::confirm_or_preview(&session, &question, args.confirm, &[topic.as_str()].into())?;
+    }
+    if !dry_run {
+        send(false)?;
+    }
+
     // Wait until all brokers know the partitions, so that the next command finds them.
     if !dry_run {
         let ready =

@@ -18,15 +18,20 @@ mod selector;
 mod trim;
 pub mod wait;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use klog::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
 use klog::toolkit::format::time::now_ms;
+use klog::toolkit::state_topics;
+use klog::types::TopicName;
 
 pub use self::reassignments::Reassignments;
 pub use self::selector::{Missing, TopicSelector, check_patterns};
+use crate::args::ConfirmArgs;
 use crate::command::{Names, Scope, Subcommand};
 use crate::error::Failure;
+use crate::session::Session;
 
 /// The timeout for requests that only add detail to the output. A missing value is shown as `-`.
 const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -59,6 +64,38 @@ pub fn command() -> Subcommand {
             maintain::compact_command(),
             maintain::expire_command(),
         ])
+}
+
+/// Asks before a change of `topics`. A dry run shows the question instead, because a later run with
+/// `-y` would never show it.
+pub fn confirm_or_preview(
+    session: &Session,
+    question: &str,
+    confirm: ConfirmArgs,
+    topics: &BTreeSet<&str>,
+) -> Result<(), Failure> {
+    if confirm.dry_run {
+        session.out.info(format!("a real run would prompt: {question}"));
+        return Ok(());
+    }
+    session.confirm_for_topics(question, confirm.yes, topics)
+}
+
+/// Returns a sentence for the confirmation prompt about each of `topics` that holds state. Without
+/// a prompt, prints them instead.
+fn describe_dependents<'a>(
+    session: &Session,
+    topics: impl IntoIterator<Item = &'a TopicName>,
+    confirm: ConfirmArgs,
+) -> String {
+    let mut sentences = String::new();
+    for text in topics.into_iter().filter_map(state_topics::dependents) {
+        if confirm.yes || confirm.dry_run {
+            session.out.warn(&text);
+        }
+        sentences += &format!("{text}. ");
+    }
+    sentences
 }
 
 /// Parses an offset expression that does not depend on a group.

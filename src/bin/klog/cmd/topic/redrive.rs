@@ -4,11 +4,13 @@ use std::time::Instant;
 
 use klog::client::{Acks, ClientError};
 use klog::toolkit::format::text::list_of;
+use klog::toolkit::log_end;
 use klog::toolkit::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
 use klog::types::TopicName;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::copy::SourceWaitArgs;
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
 use crate::command::{Names, Resource, Subcommand};
@@ -37,6 +39,8 @@ struct RedriveArgs {
     /// Also replace newer state in a compacted target
     #[arg(long)]
     overwrite: bool,
+    #[command(flatten)]
+    wait: SourceWaitArgs,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -131,6 +135,13 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let to = args.to.as_deref().map(name).transpose()?;
 
     let session = connect(ctx)?;
+    let tps = session.partitions(topic.as_str(), args.partitions.as_ref())?;
+    let timeout = args.wait.timeout();
+    let wait = log_end::wait_until_readable(&session.client, &tps, filter.range.to, timeout, &out);
+    if let Some((_, error)) = session.block_on(wait)?.pop_first() {
+        return Err(error.into());
+    }
+
     let params = RedriveParams {
         topic: topic.clone(),
         to,

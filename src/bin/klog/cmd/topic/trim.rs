@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use klog::client::ClientError;
 use klog::toolkit::format::offset_expr::OffsetExpr;
 use klog::toolkit::format::time::now_ms;
 use klog::toolkit::offsets::Watermarks;
+use klog::toolkit::state_topics;
 use klog::toolkit::topic_config::policy_of;
-use klog::types::{Offset, TopicPartition};
+use klog::types::{Offset, TopicName, TopicPartition};
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs, Partitions};
@@ -94,7 +96,9 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
             .into());
     }
     let policy = cleanup_policy(&session, topic);
-    reject_compacted(&policy, topic)?;
+    let name = TopicName::new(topic).map_err(ClientError::from)?;
+    reject_compacted(&policy, &name)?;
+    let dependents = super::describe_dependents(&session, [&name], args.confirm);
 
     let mut watermarks = session.watermarks(&tps)?;
     let mut targets = session.resolve_offsets(position, &watermarks)?;
@@ -128,7 +132,7 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     let records = count_of(total.unsigned_abs(), "record");
     let partitions = count_of(targets.len() as u64, "partition");
     session.confirm_for_topics(
-        &format!("Delete {records} from {partitions}?"),
+        &format!("{dependents}Delete {records} from {partitions}?"),
         args.confirm.yes || total == 0,
         &[topic].into(),
     )?;
@@ -212,7 +216,7 @@ fn cleanup_policy(session: &Session, topic: &str) -> String {
 }
 
 /// The broker also rejects this, but without a reason, and not in a dry run.
-fn reject_compacted(policy: &str, topic: &str) -> Result<(), Failure> {
+fn reject_compacted(policy: &str, topic: &TopicName) -> Result<(), Failure> {
     if policy != "compact" {
         return Ok(());
     }
@@ -220,6 +224,9 @@ fn reject_compacted(policy: &str, topic: &str) -> Result<(), Failure> {
         "POLICY_VIOLATION",
         format!("cannot trim compacted topic '{topic}' (cleanup.policy=compact)"),
     );
+    if let Some(dependents) = state_topics::dependents(topic) {
+        return Err(failure.hint(dependents));
+    }
     Err(failure.hint(format!(
         "run 'klog topic config set {topic} cleanup.policy=compact,delete' first; this also \
          enables retention"

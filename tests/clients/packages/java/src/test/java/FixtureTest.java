@@ -140,7 +140,7 @@ class FixtureTest {
         assertEquals("", klog.run("consume", "orders", "-e"));
         klog.restoreSnapshot("both");
         assertEquals("old\nnew\n", klog.run("consume", "orders", "-e"));
-        klog.run("topic", "config", "set", "orders", "retention.ms=1");
+        klog.run("topic", "config", "set", "orders", "retention.ms=1", "-y");
         klog.expire("orders");
         assertEquals("", klog.run("consume", "orders", "-e"));
     }
