@@ -204,8 +204,6 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
     if flags.internal_listen.is_none() && !flags.peers.as_ref().is_some_and(names_others) {
         return Ok(());
     }
-
-    }
     let internal_listen = flags.internal_listen.ok_or_else(|| {
         let named = if uses_kafka_voters { "controller.quorum.voters" } else { "--peers" };
         Failure::usage(format!(
