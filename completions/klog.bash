@@ -690,7 +690,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__acl__subcmd__remove)
-            opts="-t -g -y -b -X -F -q -v -h --user --topic --group --txn-id --cluster --from --deny --all --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit"
+            opts="-t -g -y -b -X -F -q -v -h --user --topic --group --txn-id --cluster --from --allow --deny --all --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2276,7 +2276,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__issuer)
-            opts="-b -X -F -q -v -h --name --listen --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --name --listen --tls-cert --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2287,6 +2287,10 @@ _klog() {
                     return 0
                     ;;
                 --listen)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --tls-cert)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3752,7 +3756,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster__subcmd__up)
-            opts="-n -d -f -b -X -F -q -v -h --nodes --name --data --port --detach --file --tls --sasl --expose --with --registry-authorize --without --set --unset --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-n -d -f -y -b -X -F -q -v -h --nodes --name --data --port --detach --file --tls --sasl --expose --with --registry-authorize --without --set --unset --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4082,7 +4086,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config__subcmd__set)
-            opts="-b -X -F -q -v -h --broker --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --broker --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4140,7 +4144,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__config__subcmd__unset)
-            opts="-b -X -F -q -v -h --broker --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --broker --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4272,7 +4276,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__consume)
-            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --retries --dead-letter --max-dead-letters --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --deserializer --on-error --proto-path --registry --format --json-lines --output --jq --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --deserializer --on-error --proto-path --registry --format --json-lines --output --jq --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5560,7 +5564,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__mirror)
-            opts="-t -r -b -X -F -q -v -h --topic --regex --groups --name --replicas --follow --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -b -X -F -q -v -h --topic --regex --groups --name --replicas --allow-loss --timeout --keep-schema-ids --follow --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5583,6 +5587,10 @@ _klog() {
                     return 0
                     ;;
                 --replicas)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -5634,7 +5642,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --input --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --input --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6912,7 +6920,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__schema__subcmd__serve)
-            opts="-b -X -F -q -v -h --listen --topic --replicas --no-auth --authorize --read-only --tls-cert --tls-key --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --listen --topic --replicas --no-auth --authorize --no-authorize --read-only --tls-cert --tls-key --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6986,7 +6994,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__serve)
-            opts="-c -b -X -F -q -v -h --config --env --set --node-id --listen --advertise --internal-listen --peers --first-user --data --http --registry-listen --registry-authorize --registry-read-only --registry-tls-cert --registry-tls-key --log-level --log-format --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-c -b -X -F -q -v -h --config --env --set --node-id --listen --advertise --internal-listen --peers --first-user --data --http --registry-listen --registry-authorize --registry-no-authorize --registry-read-only --registry-tls-cert --registry-tls-key --log-level --log-format --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7394,7 +7402,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__append)
-            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7502,7 +7510,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__set)
-            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7556,7 +7564,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__subtract)
-            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7610,7 +7618,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__config__subcmd__unset)
-            opts="-b -X -F -q -v -h --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 4 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7664,7 +7672,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__copy)
-            opts="-p -r -c -o -s -I -b -X -F -q -v -h --partitions --replicas --config --no-records --append --txn --offset --grep --jq --deserializer --on-error --proto-path --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-p -r -c -o -s -I -b -X -F -q -v -h --partitions --replicas --config --no-records --append --txn --offset --grep --jq --deserializer --on-error --proto-path --registry --allow-loss --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7735,6 +7743,10 @@ _klog() {
                     return 0
                     ;;
                 --registry)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -8034,7 +8046,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__grow)
-            opts="-b -X -F -q -v -h --assign --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --assign --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -8224,7 +8236,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__redrive)
-            opts="-p -o -s -I -y -b -X -F -q -v -h --to --partitions --offset --grep --jq --deserializer --on-error --proto-path --registry --again --overwrite --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-p -o -s -I -y -b -X -F -q -v -h --to --partitions --offset --grep --jq --deserializer --on-error --proto-path --registry --again --overwrite --timeout --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -8279,6 +8291,10 @@ _klog() {
                     return 0
                     ;;
                 --registry)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -84,7 +84,8 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l proxy -d 'Connect th
 complete -c klog -n "__fish_klog_using_subcommand serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l env -d 'Read configs from KAFKA_* variables'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry\'s clients'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry, and fail without SASL'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-no-authorize -d 'Make the registry ignore the ACLs'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-read-only -d 'Reject all changes to the registry'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Omit the header line of tables'
@@ -141,6 +142,9 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l address-map -d 'Re
 complete -c klog -n "__fish_klog_using_subcommand produce" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'Send empty values as null (tombstones)'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d 'Read records as printed by \'klog consume -J\''
+complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-expired -d 'Write records that are past the retention'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-expired -d 'Set retention.ms=-1 if a record is past it'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-partitions -d 'Keep the input\'s partitions in a compacted topic'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l no-headers -d 'Omit the header line of tables'
@@ -194,6 +198,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l proxy -d 'Connect 
 complete -c klog -n "__fish_klog_using_subcommand consume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand consume" -l discard-failed -d 'With --share, drop records that keep failing'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l last-per-key -d 'Print the current value of each key, then exit'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s e -l exit -d 'Exit at the current end of the partitions'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s J -l json-lines -d 'Print each record as a line of JSON'
@@ -340,6 +345,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l no-headers -d 'Omit the header line of tables'
@@ -430,6 +436,7 @@ skip\t''
 raw\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry for -s' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -439,6 +446,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-records -d 'Create the target without copying records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l append -d 'Append to an existing target topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l allow-loss -d 'Copy even if the target would lose records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only data and errors'
@@ -455,6 +463,7 @@ skip\t''
 raw\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l registry -d 'Schema registry for -s' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -887,8 +896,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-auth -d 'Do not require clients to authenticate'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l authorize -d 'Apply the brokers\' ACLs to each client'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-auth -d 'Let anyone read and change every subject'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l authorize -d 'Apply the brokers\' ACLs, and fail without SASL'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-authorize -d 'Ignore the brokers\' ACLs'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l read-only -d 'Reject all changes'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-headers -d 'Omit the header line of tables'
@@ -958,6 +968,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Run the cluster in the background'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l tls -d 'Require TLS, with a generated CA and certificate'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l registry-authorize -d 'Run a schema registry that applies the ACLs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s y -l yes -d 'Do not ask if the configs may shorten retention'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l dry-run -d 'Only show what a Compose file would start'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l no-headers -d 'Omit the header line of tables'
@@ -1054,6 +1065,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l tls-cert -d 'Serve HTTPS with this PEM certificate and key' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1475,7 +1487,8 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l dry-run -d 'Validate the change without making it'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data and errors'
@@ -1489,7 +1502,8 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l dry-run -d 'Validate the change without making it'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only data and errors'
@@ -1707,6 +1721,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l cluster -d 'The cluster resource'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l allow -d 'Remove only allow ACLs'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l deny -d 'Remove only deny ACLs'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l all -d 'Remove all ACLs'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s y -l yes -d 'Do not ask for confirmation'
@@ -1720,6 +1735,7 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -s t -l topic -d 'Mirr
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l groups -d 'Also copy the committed offsets of matching groups' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l name -d 'Source consumer group that stores the progress' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l replicas -d 'Replication factor of new topics' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1728,6 +1744,8 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -l proxy -d 'Connect t
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l allow-loss -d 'Copy even if the target would lose records'
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l keep-schema-ids -d 'Also copy records whose schema ids conflict'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l follow -d 'Keep mirroring new records'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l dry-run -d 'Show what would be mirrored'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l json -d 'Print results and errors as JSON'

@@ -14,6 +14,7 @@ pub use config::{
     ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY,
 };
 pub use model::{
-    COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version, relative_to,
+    COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version,
+    compatibility_level, relative_to,
 };
 pub use server::{Authorization, RegistryServer, RegistryServerConfig, RegistryStartError};

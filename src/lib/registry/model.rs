@@ -21,6 +21,15 @@ pub const COMPATIBILITY_LEVELS: [&str; 7] = [
     "FULL_TRANSITIVE",
 ];
 
+/// Returns the compatibility level that `text` names, in any case and with `-` or `_`.
+pub fn compatibility_level(text: &str) -> Result<&'static str, String> {
+    let name = text.replace('-', "_");
+    let found = COMPATIBILITY_LEVELS.into_iter().find(|known| known.eq_ignore_ascii_case(&name));
+    found.ok_or_else(|| {
+        format!("invalid level '{text}': expected one of {}", COMPATIBILITY_LEVELS.join(", "))
+    })
+}
+
 /// An unparsed schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SchemaText {

@@ -35,6 +35,8 @@ pub enum ToolErrorKind {
     SourceDeleted,
     /// The source lost records that were already copied.
     SourceTruncated,
+    /// The source deleted records before they were copied.
+    SourceGap,
     /// A target topic was deleted during the run.
     TargetDeleted,
     /// The target lost records that it had acknowledged.

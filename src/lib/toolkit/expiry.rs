@@ -110,8 +110,10 @@ fn describe((endpoint, topic): ClusterTopic<'_>) -> Result<Option<Vec<ConfigEntr
 
 /// Returns `retention.ms` if the topic deletes records by the timestamps that producers set.
 fn target_retention_ms(entries: &[ConfigEntry]) -> Option<i64> {
-    let keeps_timestamps = value_in(entries, "message.timestamp.type") != Some("LogAppendTime");
-    retention_ms(entries).filter(|_| keeps_timestamps)
+    if value_in(entries, "message.timestamp.type") == Some("LogAppendTime") {
+        return None;
+    }
+    retention_ms(entries)
 }
 
 /// Returns `retention.ms` if the topic deletes records by age.

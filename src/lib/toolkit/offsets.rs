@@ -191,10 +191,15 @@ pub async fn truncated_ends<'a>(
 
 /// Warns if a fetch skipped deleted records or rewound after a truncation.
 pub fn warn_discontinuity(reporter: &dyn Reporter, fetched: &Fetched, end: Option<Offset>) {
-    let tp = fetched.tp();
     if let Some(skipped) = fetched.skipped() {
-        warn_skipped(reporter, tp, skipped, end);
+        warn_skipped(reporter, fetched.tp(), skipped, end);
     }
+    warn_rewound(reporter, fetched);
+}
+
+/// Warns if a fetch rewound after a truncation.
+pub fn warn_rewound(reporter: &dyn Reporter, fetched: &Fetched) {
+    let tp = fetched.tp();
     if let Some(Range { start, end: was }) = fetched.rewound() {
         reporter.warn(&format!(
             "{tp}: the log ends or was truncated before offset {was}; resuming from {start}, so \

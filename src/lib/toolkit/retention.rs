@@ -6,8 +6,11 @@ use tokio::sync::OnceCell;
 
 use super::format::time::now_ms;
 use super::offsets::Watermarks;
-use super::topic_config::{CLEANUP_POLICY, Configs, policy_of, retains_less};
-use crate::client::{Client, ClientError, Isolation, OffsetSpec, TopicInfo};
+use super::topic_config::{CLEANUP_POLICY, Configs, effective, overrides, policy_of, retains_less};
+use crate::client::{
+    AlterConfig, AlterOp, Client, ClientError, ConfigResource, Isolation, OffsetSpec, TopicInfo,
+    Topics, try_concurrently,
+};
 use crate::types::{TopicPartition, WallMs};
 
 /// The config that limits the age of records.
@@ -101,6 +104,42 @@ impl<'a> LossCheck<'a> {
         }
         sizes
     }
+}
+
+/// Turns off `retention.ms` in the topics that inherit it and already have expired records, as
+/// after a restore. Returns those topics.
+pub async fn keep_expired(client: &Client) -> Result<Vec<String>, ClientError> {
+    let admin = client.admin();
+    let cluster = client.metadata(Topics::All).await?;
+    let resources: Vec<_> = cluster
+        .topics
+        .values()
+        .filter(|topic| !topic.internal)
+        .map(|topic| ConfigResource::topic(topic.name.as_str()))
+        .collect();
+    let described = admin.describe_configs(&resources, false).await?;
+
+    let loss = LossCheck::new(client);
+    let kept = try_concurrently(described.into_iter().map(async |(resource, entries)| {
+        let entries = entries?;
+        let configs = effective(&entries);
+        if !deletes(&configs) || overrides(&entries).contains_key(RETENTION_MS) {
+            return Ok(None);
+        }
+        let topic = cluster.topics.get(resource.name.as_str());
+        let Some((topic, ms)) = topic.zip(limit(&configs, RETENTION_MS)) else { return Ok(None) };
+        if filled_partitions(client, topic).await?.is_empty()
+            || !loss.has_expired(topic, ms).await?
+        {
+            return Ok(None);
+        }
+        let change =
+            AlterConfig { name: RETENTION_MS.to_owned(), op: AlterOp::Set("-1".to_owned()) };
+        admin.alter_configs(&resource, &[change], false).await?;
+        Ok::<_, ClientError>(Some(resource.name))
+    }))
+    .await?;
+    Ok(kept.into_iter().flatten().collect())
 }
 
 /// Returns the question to ask before partitions are added, if the topic is compacted and has

@@ -49,9 +49,10 @@ fn reset_supports_every_strategy() {
         ("@45", 4),
         ("@1000000", 10),
         ("current", 10),
+        ("99", 10),
         (&from_file, 6),
         ("group:other", 9),
-        ("99", 10),
+        ("10", 10),
     ] {
         let shown = ok(&node, &["group", "reset", "g", "--to", to, "-y", "--json"], b"");
         let shown: serde_json::Value = serde_json::from_slice(&shown).unwrap();
@@ -66,6 +67,7 @@ fn reset_supports_every_strategy() {
     for (arguments, status, message) in [
         (&["reset", "g", "--to", "sideways", "-y"][..], 2, "invalid offset 'sideways'"),
         (&["reset", "g", "--to", "file:/nowhere", "-y"], 1, "/nowhere"),
+        (&["reset", "g", "--to", "99", "-y"], 1, "would skip all records in: t-0"),
         (&["reset", "g", "--to", "1"], 1, "without a terminal"),
         (&["reset", "nobody", "--to", "1", "-y"], 1, "no committed offsets"),
         (&["reset", "g", "--to", "1", "-t", "t:5", "-y"], 1, "there is no partition"),

@@ -189,7 +189,12 @@ fn unacknowledged_record_is_not_reported_as_not_stored() {
 #[test]
 fn records_deleted_before_they_are_read_are_reported() {
     let other = Node::start();
-    for words in ["consume t -e", "topic copy t c", "mirror FROM TO"] {
+    for (words, expected) in [
+        ("consume t -e", 0),
+        ("topic copy t c", 1),
+        ("topic copy t c --allow-loss", 0),
+        ("mirror FROM TO", 1),
+    ] {
         let proxy = ProxiedNode::start();
         ok(&proxy.node, &["produce", "t"], lines(1..=9).as_bytes());
         proxy.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "4", "-y"]));
@@ -199,7 +204,7 @@ fn records_deleted_before_they_are_read_are_reported() {
             b"",
         );
         assert!(
-            code == Some(0)
+            code == Some(expected)
                 && message
                     .contains("t-0: offset 0 was deleted before it was read; skipping to offset 4"),
             "{words}: {message}"
@@ -226,11 +231,14 @@ fn records_deleted_between_runs_are_reported() {
     for words in &both {
         let (code, message) = run_proxied(&proxy, words, b"");
         assert!(
-            code == Some(0)
+            code == Some(1)
                 && message
                     .contains("t-0: offset 3 was deleted before it was read; skipping to offset 6"),
             "{words}: {message}"
         );
+        // The rest was copied, and the gap is reported once.
+        assert!(message.contains("3 records"), "{words}: {message}");
+        assert_eq!(run_proxied(&proxy, words, b"").0, Some(0), "{words}");
     }
 }
 
@@ -324,7 +332,8 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
         let ended = run_proxied(&proxy, words, b"");
         assert!(ended.0 == Some(code) && ended.1.contains(expected), "{words}: {ended:?}");
     }
-    (0..2).for_each(|_written_and_committed| rewrite_list_offsets(&proxy, -2));
+    // The wait for open transactions lists the offsets twice before the copy does.
+    (0..3).for_each(|_| rewrite_list_offsets(&proxy, -2));
     let (code, message) = run_proxied(&proxy, "topic copy t c --txn id", b"");
     assert!(code == Some(1) && message.contains(twice), "{message}");
     ok(&proxy.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
@@ -409,7 +418,7 @@ fn source_truncated_between_runs_is_reread_from_the_divergence() {
     let subcommands = |node: &Node| {
         [
             "consume t -g g -e",
-            &format!("mirror {} {} -t t --groups idle", node.address(), other.address()),
+            &format!("mirror {} {} -t t --groups idle.*", node.address(), other.address()),
             "topic copy t c --txn id",
         ]
         .map(|words| run(node, words))
@@ -692,7 +701,7 @@ fn timed_out_group_broker_or_txn_change_is_reported_as_possibly_applied() {
         (ApiKey::OffsetCommit, "group reset g --to earliest -y"),
         (ApiKey::OffsetDelete, "group forget g t -y"),
         (ApiKey::DeleteGroups, "group delete g -y"),
-        (ApiKey::IncrementalAlterConfigs, "config set --broker 1 log.retention.ms=1000000"),
+        (ApiKey::IncrementalAlterConfigs, "config set --broker 1 log.retention.ms=1000000 -y"),
         (ApiKey::InitProducerId, "txn abort id -y"),
     ] {
         let proxy = ProxiedNode::start();

@@ -321,7 +321,7 @@ fn timeout_during_a_rebalance_is_a_failure() {
 }
 
 #[test]
-fn reset_skips_a_leaderless_partition_unless_it_is_named() {
+fn reset_fails_for_a_leaderless_partition_unless_it_is_left_out() {
     let proxy = with_a_group();
     ok(&proxy.node, &["topic", "grow", "t", "2"], b"");
     proxy.mock::<MetadataRequest>(metadata(&proxy.node, "t", |topic| {
@@ -331,12 +331,9 @@ fn reset_skips_a_leaderless_partition_unless_it_is_named() {
     let only_proxy = format!("-X bootstrap.servers={}", proxy.address);
     check_exit(&proxy.node, &format!("group reset g -t t --to latest -y {only_proxy}"), 1, "t-1");
     check(&proxy.node, &["group", "export", "g"], "t,0,0\n");
-    check_exit(
-        &proxy.node,
-        &format!("group reset g --to latest -y {only_proxy}"),
-        0,
-        "skipping this partition",
-    );
+    check_exit(&proxy.node, &format!("group reset g --to latest -y {only_proxy}"), 1, "t-1");
+    check(&proxy.node, &["group", "export", "g"], "t,0,0\n");
+    check_exit(&proxy.node, &format!("group reset g -t t:0 --to latest -y {only_proxy}"), 0, "");
     check(&proxy.node, &["group", "export", "g"], "t,0,1\n");
 }
 

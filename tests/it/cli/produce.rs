@@ -625,7 +625,9 @@ fn acks_0_producer_follows_a_recreated_topic() {
     ok(&node, &["topic", "create", "t"], b"");
     until_one_is_stored();
     drop(stdin);
-    assert_eq!(wait_for_exit(child).0, Some(0));
+    // Records that were sent to the deleted topic are lost.
+    let (code, stderr) = wait_for_exit(child);
+    assert_eq!(code, Some(i32::from(stderr.contains("records may have been lost"))), "{stderr}");
 }
 
 #[test]

@@ -102,7 +102,9 @@ fn config_change_asks_only_if_existing_records_would_go() {
 #[test]
 fn topics_that_hold_state_cannot_grow_and_name_their_dependents() {
     let node = Node::start();
-    for (topic, dependent) in [("_schemas", "schema registry"), ("__klog-redrive-t", "redrive t")] {
+    for (topic, dependent) in
+        [("_schemas", "schema registry"), ("__klog-redrive-t", "sends all dead letters again")]
+    {
         ok_words(&node, &format!("topic create {topic} -c cleanup.policy=compact"), "");
         ok_words(&node, &format!("produce {topic} -k a"), "1\n");
         run_words(&node, &format!("topic grow {topic} 2 -y"), "").assert_failure(1, &[dependent]);

@@ -146,7 +146,7 @@ fn a_command_gets_the_record_as_data() {
     let shell = Shell::with_records(0);
     shell.check(
         "printf '$(touch v)' | klog produce t -k '$(touch k)' -H trace-id=old -H 'trace-id=`touch \
-         h`' --timestamp 7",
+         h`' --timestamp 7 --keep-expired",
         "",
     );
     shell.check(

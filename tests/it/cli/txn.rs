@@ -495,18 +495,30 @@ fn hanging_transactions_are_found_and_aborted() {
 }
 
 #[test]
-fn copy_reports_records_held_back_by_an_open_transaction() {
+fn copy_fails_if_records_stay_behind_an_open_transaction() {
     let node = Node::start();
     ok(&node, &["produce", "open"], b"first\n");
     let (child, stdin) = open_transaction(&node, "open", "o");
     assert_exit(
-        &klog(&node, &["topic", "copy", "open", "copy"], b""),
-        0,
-        &["open-0 is copied only up to offset 1 of 3"],
+        &klog(&node, &["topic", "copy", "open", "copy", "--timeout", "100ms"], b""),
+        1,
+        &["open-0 is readable only up to offset 1 of 3"],
     );
     assert_exit(
-        &klog(&node, &["mirror", node.address(), Node::start().address(), "-t", "open"], b""),
-        0,
+        &klog(
+            &node,
+            &[
+                "mirror",
+                node.address(),
+                Node::start().address(),
+                "-t",
+                "open",
+                "--timeout",
+                "100ms",
+            ],
+            b"",
+        ),
+        1,
         &["up to offset 1 of 3"],
     );
     drop(stdin);
@@ -585,6 +597,16 @@ fn one_transactional_id_cannot_alternate_between_targets() {
         &["tracks the copy of a to c", "its own transactional id"],
     );
     until_committed(&node, "b", "1\n");
+}
+
+#[test]
+fn copy_into_a_compacted_topic_fails_once_keys_would_move() {
+    let node = Node::start();
+    ok(&node, &["topic", "create", "a", "-p", "2", "-c", "cleanup.policy=compact"], b"");
+    let copy = ["topic", "copy", "a", "b", "--txn", "id"];
+    ok(&node, &copy, b"");
+    ok(&node, &["topic", "grow", "a", "+1"], b"");
+    assert_exit(&klog(&node, &copy, b""), 1, &["a has gained partitions", "--allow-loss"]);
 }
 
 #[test]

@@ -403,8 +403,7 @@ async fn empty_nodes_do_not_bootstrap_a_cluster_beside_one_with_data() {
     nodes.open_standalone(3).await;
     nodes.server(3).node().create_on_demand(&["old"]).await.unwrap();
     nodes.stop(3).await;
-    nodes.open(3).await;
-    nodes.start_prepared(1..=2).await;
+    nodes.start_prepared_after(3, 1..=2).await;
     for number in 1..=2 {
         assert!(
             nodes.server(number).node().image().topic("old").is_some(),

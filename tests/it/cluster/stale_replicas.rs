@@ -352,7 +352,7 @@ fn a_node_that_starts_with_a_fast_clock_stamps_and_expires_by_the_cluster_time()
         .sandbox
         .run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime")
         .assert_success();
-    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1 -y").assert_success();
+    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
     cluster.sandbox.produce("own", "before");
     fs::write(skew_flag(&cluster), "").unwrap();
     restart_node_3_with_skew(&cluster, 8);
@@ -373,7 +373,7 @@ fn without_a_majority_of_clocks_a_slow_node_serves_and_expires_nothing() {
         .sandbox
         .run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime")
         .assert_success();
-    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1 -y").assert_success();
+    cluster.sandbox.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
     cluster.sandbox.cluster("stop 2").assert_success();
     fs::write(skew_flag(&cluster), "").unwrap();
     restart_node_3_with_skew(&cluster, -8);

@@ -50,7 +50,7 @@ fn cluster_restarts_with_its_records_after_a_voter_is_decommissioned() {
     // Without the state file, the voters must be recovered from the data directories.
     sandbox.cluster("down").assert_success();
     fs::remove_file(sandbox.clusters().join("dev/cluster.json")).unwrap();
-    sandbox.cluster_with_timeout("up -d --port auto").assert_success();
+    sandbox.cluster_with_timeout("up -d --port auto -y").assert_success();
     assert_eq!(read(&sandbox, "t"), "a\n");
 
     // The remaining nodes remember node 3's address, so its id is not reused.

@@ -406,6 +406,63 @@ fn interrupted_restart_leaves_nodes_running() {
 }
 
 #[test]
+fn up_raises_the_retention_of_an_existing_topic_but_never_lowers_it() {
+    let sandbox = Sandbox::new();
+    let file = sandbox.path("cluster.yaml");
+    for (declared, expected) in [(9_000_000, 9_000_000), (-1, -1), (7, -1)] {
+        fs::write(&file, format!("topics: {{t: {{configs: {{retention.ms: {declared}}}}}}}"))
+            .unwrap();
+        sandbox.cluster(&format!("up -d -n 1 --port auto -f {}", file.display())).assert_success();
+        let get = sandbox.klog(&["topic", "config", "get", "t", "retention.ms", "--no-headers"]);
+        let stdout = get.assert_success().stdout;
+        assert!(stdout.split_whitespace().any(|cell| cell == expected.to_string()), "{stdout}");
+    }
+}
+
+#[test]
+fn a_file_without_the_authorizer_does_not_remove_it() {
+    let sandbox = Sandbox::new();
+    let configs = "--set authorizer.class.name=StandardAuthorizer --set super.users=User:ANONYMOUS";
+    sandbox.cluster(&format!("up -d -n 1 --port auto {configs}")).assert_success();
+    let file = sandbox.path("cluster.yaml");
+    fs::write(&file, "topics: {t: {}}").unwrap();
+    sandbox.cluster(&format!("up -d -f {}", file.display())).assert_success();
+    sandbox.klog(&["acl", "list"]).assert_success();
+}
+
+#[test]
+fn node_without_an_authorizer_does_not_join_nodes_that_have_one() {
+    let sandbox = Sandbox::new();
+    let file = sandbox.path("cluster.yaml");
+    let secured = "{authorizer.class.name: StandardAuthorizer, super.users: 'User:ANONYMOUS'}";
+    let up = |third: &str| {
+        let nodes = format!(
+            "nodes: [{{id: 1, settings: {secured}}}, {{id: 2, settings: {secured}}}, \
+             {{id: 3, settings: {third}}}]"
+        );
+        fs::write(&file, nodes).unwrap();
+        sandbox.cluster(&format!("up -d --port auto -f {}", file.display()))
+    };
+    up("{}").assert_failure(1, &["enforces ACLs, but this node would allow every request"]);
+    up("{authorizer.class.name: ''}").assert_success();
+}
+
+#[test]
+fn restored_snapshot_keeps_records_that_have_expired_meanwhile() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto").assert_success();
+    let file = sandbox.path("old.json");
+    fs::write(&file, r#"{"at":"2020-01-01"}"#).unwrap();
+    let file = file.to_str().unwrap();
+    sandbox.klog(&["topic", "create", "old", "empty"]).assert_success();
+    let import = ["--input", "json", "--timestamp-field", "at", "--allow-expired", "-l", file];
+    sandbox.klog(&[&["produce", "old"][..], &import].concat()).assert_success();
+    sandbox.cluster("snapshot save s").assert_success();
+    let stderr = sandbox.cluster("snapshot restore s -y").assert_success().stderr;
+    assert!(stderr.contains("set retention.ms=-1 on 'old' to keep"), "{stderr}");
+}
+
+#[test]
 fn up_on_a_running_cluster_applies_changes_or_explains_why_not() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
@@ -413,8 +470,7 @@ fn up_on_a_running_cluster_applies_changes_or_explains_why_not() {
     fs::write(&file, "topics: {orders: {partitions: 2}}\nsettings: {num.partitions: 5}\n").unwrap();
     let up = sandbox.cluster_with_timeout(&format!("up -d -f {}", file.display())).assert_success();
     assert!(
-        up.stderr.contains("already running")
-            && up.stderr.contains("klog cluster restart --rolling"),
+        up.stderr.contains("already running") && up.stderr.contains("restarted node 1"),
         "{up:?}"
     );
     assert!(
@@ -424,12 +480,7 @@ fn up_on_a_running_cluster_applies_changes_or_explains_why_not() {
             .stdout
             .starts_with("orders\t2")
     );
-    // The hint is repeated until the nodes are restarted.
-    assert!(
-        sandbox.cluster("up -d").assert_success().stderr.contains("klog cluster restart --rolling")
-    );
-    sandbox.cluster("restart --rolling").assert_success();
-    assert!(!sandbox.cluster("up -d").assert_success().stderr.contains("klog cluster restart"));
+    assert!(!sandbox.cluster("up -d").assert_success().stderr.contains("restarted"));
     sandbox.klog(&["topic", "create", "-q", "t"]).assert_success();
     assert!(
         sandbox
@@ -837,9 +888,7 @@ fn dry_runs_warn_and_fail_like_real_runs() {
     assert!(message("cluster elect --unclean").contains("may lose acknowledged records"));
     sandbox.produce("t", "a\n");
     sandbox.run("consume t -e -g g").assert_success();
-    assert!(
-        message("topic delete __consumer_offsets").contains("would also delete committed offsets")
-    );
+    assert!(message("topic delete __consumer_offsets").contains("holds the committed offsets"));
     // The cluster has no authorizer.
     sandbox.run("acl add read --user x --topic t --dry-run").assert_failure(1, &[]);
 }

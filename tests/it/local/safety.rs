@@ -166,25 +166,22 @@ fn passwords_in_cluster_yaml_can_refer_to_secrets() {
         .assert_failure(2, &["users[0].password: ${env:KLOG_UNSET}", "not set"]);
     klog("run -f FILE -- true", &[("a", "${env:EMPTY}")])
         .assert_failure(2, &["users[0].password: the referenced secret is empty"]);
+    for written in ["${SECRET}", "$SECRET", "${SECRET:-default}"] {
+        let refused = klog("up -d -f FILE", &[("a", written)]);
+        assert!(!refused.stderr.contains("SECRET"), "{}", refused.stderr);
+        refused.assert_failure(2, &["users[0].password: it looks like a variable"]);
+    }
     let users = [
-        ("a", "${env:SECRET}", "from-env", false),
-        ("b", "${file:secrets.properties:b}", "from-file", false),
-        ("c", "x-${directory:.:c}", "x-from-directory", false),
-        ("d", "${SECRET}", "${SECRET}", true),
-        ("e", "$SECRET", "$SECRET", true),
-        ("f", "${SECRET:-default}", "${SECRET:-default}", true),
-        ("g", "pa$$word ", "pa$$word ", false),
+        ("a", "${env:SECRET}", "from-env"),
+        ("b", "${file:secrets.properties:b}", "from-file"),
+        ("c", "x-${directory:.:c}", "x-from-directory"),
+        ("g", "pa$$word ", "pa$$word "),
     ];
     let stderr = klog("up -d -f FILE", &users.map(|(name, written, ..)| (name, written)))
         .assert_success()
         .stderr;
     assert!(!stderr.contains("SECRET") && !stderr.contains("from-"), "{stderr}");
-    for (name, _, password, is_reported) in users {
-        assert_eq!(
-            stderr.contains(&format!("the password of user '{name}' looks like a variable")),
-            is_reported,
-            "{name}: {stderr}"
-        );
+    for (name, _, password) in users {
         let mut list = sandbox.command(&["topic", "list", "-X", &format!("sasl.username={name}")]);
         CommandOutput::from_output(&list.env("KLOG_SASL_PASSWORD", password).output().unwrap())
             .assert_success();

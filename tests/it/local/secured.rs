@@ -73,7 +73,7 @@ fn credentials_are_private_and_security_outlasts_the_state_file() {
     assert!(!format!("{up:?}{command_line}{}", sandbox.cluster("logs").stdout).contains(&password));
     sandbox.cluster("up -d --without tls").assert_failure(2, &["klog cluster down"]);
     fs::remove_file(file("cluster.json")).unwrap();
-    assert!(!sandbox.cluster("up -d").assert_success().stderr.contains("old config"));
+    assert!(!sandbox.cluster("up -d").assert_success().stderr.contains("restarted"));
     sandbox.cluster("down").assert_success();
     ["cluster.json", "password"].into_iter().for_each(|name| fs::remove_file(file(name)).unwrap());
     up_from(&sandbox, "").assert_success();

@@ -25,7 +25,7 @@ fn following_mirror_propagates_set_and_unset_configs() {
     });
     ok(&from, &["topic", "config", "set", "t", "retention.ms=7", "-y"], b"");
     shown("max.message.bytes\t5000\ttopic\nretention.ms\t7\ttopic\n");
-    ok(&from, &["topic", "config", "unset", "t", "retention.ms"], b"");
+    ok(&from, &["topic", "config", "unset", "t", "retention.ms", "-y"], b"");
     // A config that was set only in the target is kept.
     shown("max.message.bytes\t5000\ttopic\nretention.ms\t604800000\tdefault\n");
 }

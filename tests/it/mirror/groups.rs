@@ -7,10 +7,25 @@ use klog::wire::api::k08_offset_commit::{
 };
 use klog::wire::error::ErrorCode;
 
-use crate::support::cli::{check, klog, lines, ok};
+use crate::support::cli::{check, klog, lines, ok, topic_config};
 use crate::support::mirror_process::MirrorProcess;
 use crate::support::proxy::ProxiedNode;
 use crate::support::{Node, TEST_TIMEOUT, until};
+
+#[test]
+fn group_is_not_moved_past_its_unread_records_in_the_target() {
+    let from = Node::start();
+    let to = Node::start();
+    ok(&to, &["produce", "t"], b"a\nb\n");
+    check(&to, &["consume", "t", "-g", "g", "-c", "1"], "a\n");
+    ok(&from, &["produce", "t"], b"1\n2\n");
+    check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
+    let mirror = ["mirror", from.address(), to.address(), "--groups", "g"];
+    assert_eq!(klog(&from, &mirror, b"").status.code(), Some(1));
+    check(&to, &["consume", "t", "-g", "g", "-c", "1"], "b\n");
+    ok(&from, &mirror, b"");
+    check(&to, &["consume", "t", "-g", "g", "-e"], "2\n");
+}
 
 /// Producers switch to the target first, and a final run translates the groups.
 #[test]
@@ -245,21 +260,14 @@ fn group_placed_before_foreign_records_is_reported() {
 }
 
 #[test]
-fn shorter_default_retention_in_the_target_is_reported_once() {
+fn shorter_default_retention_in_the_target_is_overridden() {
     let from = Node::start_with(&["--set=log.retention.ms=-1"]);
     let to = Node::start_with(&["--set=log.cleanup.policy=compact,delete"]);
     ok(&from, &["topic", "create", "a", "b"], b"");
-    // The first run creates the topics, and the second finds them.
-    for _ in 0..2 {
-        let message =
-            String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr)
-                .unwrap();
-        for setting in ["cleanup.policy=compact,delete", "retention.ms=604800000"] {
-            assert_eq!(
-                message.matches(&format!("inherit the target's default {setting} and")).count(),
-                1,
-                "{message}"
-            );
-        }
+    ok(&to, &["topic", "create", "b"], b"");
+    ok(&from, &["mirror", from.address(), to.address()], b"");
+    for topic in ["a", "b"] {
+        assert_eq!(topic_config(&to, topic, "retention.ms"), "-1");
+        assert_eq!(topic_config(&to, topic, "cleanup.policy"), "delete");
     }
 }

@@ -34,7 +34,7 @@ fn compact_away(brokers: &str, text: &str) {
     sandbox
         .run(&format!(
             "topic config set _schemas -b {brokers} segment.ms=1 min.cleanable.dirty.ratio=0 \
-             delete.retention.ms=0"
+             delete.retention.ms=0 -y"
         ))
         .assert_success();
     until("compaction", TEST_TIMEOUT, || {

@@ -91,6 +91,24 @@ impl SecuredNode {
 }
 
 #[test]
+fn what_cannot_be_checked_without_a_permission_is_refused() {
+    let secured = SecuredNode::start();
+    secured.ok("admin", &["user", "create", "bob", "--password-stdin"], "s3cret\n");
+    secured.ok("admin", &["topic", "create", "t", "-p", "5"], "");
+    secured.ok("admin", &["acl", "add", "read", "write", "--user", "bob", "--topic", "t"], "");
+    secured.ok("admin", &["acl", "add", "read", "--user", "bob", "--group", "w*"], "");
+
+    secured.check_rejected("bob", &["consume", "t", "--share", "w", "-c", "0"], 1, "aborted");
+    secured.ok("admin", &["consume", "t", "--share", "w", "-c", "0"], "");
+    secured.ok("bob", &["consume", "t", "--share", "w", "-c", "0"], "");
+    secured.ok("bob", &["consume", "t", "--share", "w2", "-c", "0", "--keep-group-configs"], "");
+
+    let dump = "{\"partition\":0,\"key\":\"k\"}\n{\"partition\":1,\"key\":\"k\"}\n";
+    let stderr = secured.klog("bob", &["produce", "t", "-J"], dump).stderr;
+    assert!(String::from_utf8_lossy(&stderr).contains("so it may be compacted"));
+}
+
+#[test]
 fn acls_are_added_enforced_and_removed() {
     let secured = SecuredNode::start();
     secured.ok("admin", &["user", "create", "bob", "--password-stdin"], "s3cret\n");

@@ -131,6 +131,7 @@ fn many_segments_are_compacted() {
             "cleanup.policy=compact",
             "min.cleanable.dirty.ratio=0",
             "max.compaction.lag.ms=3600000",
+            "-y",
         ],
         b"",
     );

@@ -222,6 +222,7 @@ fn sendfile_failure_is_logged() {
 fn flush_failure_is_logged_with_partition_and_cause() {
     let system = FaultySystem::new();
     let node = system.start();
+    ok(&node, &["topic", "create", "t", "-c", "write.caching=true"], b"");
     ok(&node, &["produce", "t"], b"first\n");
     system.inject("fdatasync", Errno::EIO);
     // The third record rolls the segment, which triggers a flush.
@@ -273,7 +274,8 @@ fn transaction_is_not_committed_if_its_decision_failed_to_flush() {
     let codes = [(); 3].map(|()| conn.call(3, &commit).error_code);
     child.kill().and_then(|()| child.wait()).unwrap();
     assert!(!codes.contains(&0), "{codes:?}");
-    check(&node, &["consume", "t", "-e"], "first\n");
+    let read = klog(&node, &["consume", "t", "-e", "--timeout", "1s"], b"");
+    assert_eq!((read.status.code(), read.stdout.as_slice()), (Some(1), &b"first\n"[..]));
 }
 
 #[test]

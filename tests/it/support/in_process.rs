@@ -151,6 +151,25 @@ impl InProcessCluster {
         &self.servers[&number]
     }
 
+    /// Restarts a node that waits for other voters, and starts those once it has opened its data.
+    pub async fn start_prepared_after(&mut self, first: i32, others: RangeInclusive<i32>) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        let starting = loop {
+            let internal = self.voters[&id(first)].clone();
+            let config = self.config(first, "127.0.0.1:0".to_owned(), internal);
+            let (opened, is_open) = tokio::sync::oneshot::channel();
+            let starting = tokio::spawn(Server::start_watched(config, opened));
+            // Threads of the previous incarnation may still hold the directory lock.
+            if is_open.await.is_ok() {
+                break starting;
+            }
+            assert!(Instant::now() < deadline, "{:?}", starting.await.unwrap().err());
+        };
+        self.start_prepared(others).await;
+        let server = timeout(TEST_TIMEOUT, starting).await.expect("it starts in time");
+        self.servers.insert(first, server.unwrap().unwrap());
+    }
+
     /// Simulates a crash: the node's connections are reset and its listeners close.
     pub fn kill(&mut self, number: i32) {
         drop(self.servers.remove(&number).unwrap());

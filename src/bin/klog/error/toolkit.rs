@@ -23,6 +23,7 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::TooFewBrokers => Failure::failed("too_few_brokers", message),
             ToolErrorKind::SourceDeleted => Failure::failed("unknown_topic", message),
             ToolErrorKind::SourceTruncated => Failure::failed("source_cut", message),
+            ToolErrorKind::SourceGap => Failure::failed("source_gap", message),
             ToolErrorKind::TargetDeleted => Failure::failed("topic_remade", message),
             ToolErrorKind::TargetTruncated => Failure::failed("target_cut", message),
             ToolErrorKind::TargetReplaced => Failure::failed("other_cluster", message),

@@ -134,6 +134,7 @@ impl Server {
         opened: oneshot::Sender<Arc<Node>>,
     ) -> Result<Server, StartError> {
         config.check_listeners()?;
+        let has_chosen_authorizer = config.settings.contains_key("authorizer.class.name");
         let Sockets { clients, internal, http } = Sockets::bind(&mut config).await?;
         let addresses: Vec<SocketAddr> = clients.iter().map(Acceptor::address).collect();
         let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
@@ -179,6 +180,13 @@ impl Server {
         host::select! {
             Some(joined) = joining => joined?,
             reason = server.failed() => return Err(StartError::Failed(reason)),
+        }
+
+        if !has_chosen_authorizer && let Some(peer) = node.peers.security.authorizing_peer() {
+            return Err(StartError::Failed(format!(
+                "node {peer} enforces ACLs, but this node would allow every request: set \
+                 authorizer.class.name as on that node, or to an empty value to run without one"
+            )));
         }
 
         server.spawn_drivers();

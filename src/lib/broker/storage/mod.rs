@@ -9,7 +9,6 @@ pub mod isr_proposals;
 pub mod partition;
 pub mod partitions;
 pub mod replication;
-pub(crate) mod syncs;
 pub mod watch;
 
 /// The internal topic that stores consumer groups and committed offsets.

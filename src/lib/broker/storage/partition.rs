@@ -9,6 +9,7 @@ mod activity;
 mod maintenance;
 mod repair;
 mod sync;
+mod sync_queue;
 #[cfg(test)]
 mod tests;
 
@@ -39,7 +40,6 @@ use crate::wire::records::{BatchHeader, ProducerStamp};
 
 use super::faults::StorageFaults;
 use super::isr_proposals::IsrProposals;
-use super::syncs::SyncQueue;
 use super::watch::{Watch, Watches};
 use activity::Membership;
 use sync::SyncTracker;
@@ -51,6 +51,7 @@ pub use crate::partition::{
 };
 pub(crate) use activity::{Activity, PartitionSet, ReplicaOffsets};
 pub(crate) use sync::ReadBarrier;
+pub(crate) use sync_queue::SyncQueue;
 
 /// One partition replica on this broker.
 #[derive(Debug)]

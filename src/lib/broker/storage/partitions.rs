@@ -39,9 +39,9 @@ use crate::types::{
 };
 
 use super::faults::StorageFaults;
+use super::partition::SyncQueue;
 use super::partition::{Activity, Partition, ReplicaOffsets};
 use super::replication::Replication;
-use super::syncs::SyncQueue;
 use super::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use checkpoints::{CheckpointedOffsets, Checkpoints};
 use startup::DirectoryScan;

@@ -34,6 +34,9 @@ pub struct ComposeProject {
     pub console_needs_token: bool,
     /// Whether the UI that the console replaces is read-only.
     pub console_is_read_only: bool,
+    /// The default compatibility level of the project's registry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registry_compatibility: Option<String>,
 }
 
 /// An additional listener of one node.

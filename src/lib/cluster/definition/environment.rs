@@ -127,6 +127,8 @@ pub struct Seed {
     allow_expired: bool,
     #[serde(default)]
     keep_partitions: bool,
+    #[serde(default)]
+    allow_ambiguous: bool,
     /// Whether the file sets `retention.ms` for the topic. If not, old records turn retention off.
     #[serde(skip)]
     has_retention: bool,
@@ -225,19 +227,17 @@ impl Environment {
         Ok(())
     }
 
-    /// Replaces each password with the result of `resolve`, which receives the user name and the
-    /// password as written.
+    /// Replaces each password with the result of `resolve`, which receives it as written.
     pub fn resolve_passwords(
         &mut self,
-        resolve: &dyn Fn(&str, &str) -> Result<String, String>,
+        resolve: &dyn Fn(&str) -> Result<String, String>,
     ) -> Result<(), ClusterError> {
         for (index, user) in self.users.iter_mut().enumerate() {
             let invalid = |why: &str| ClusterError::Description {
                 path: self.path.clone(),
                 reason: format!("users[{index}].password: {why}"),
             };
-            let password =
-                resolve(&user.name, user.password.reveal()).map_err(|why| invalid(&why))?;
+            let password = resolve(user.password.reveal()).map_err(|why| invalid(&why))?;
             if password.is_empty() {
                 return Err(invalid("the referenced secret is empty"));
             }
@@ -313,6 +313,9 @@ impl Seed {
         args.extend(input);
         if self.tombstones {
             args.push("--null");
+        }
+        if self.allow_ambiguous {
+            args.push("--allow-ambiguous");
         }
         if self.keep_partitions {
             args.push("--keep-partitions");

@@ -460,6 +460,12 @@ impl Cluster {
             }
         };
         args.extend(flag.map(OsString::from));
+        if service == Service::Registry
+            && let Some(project) = &self.state.options.compose
+            && let Some(level) = &project.registry_compatibility
+        {
+            args.extend(["--compatibility".into(), level.into()]);
+        }
         args
     }
 

@@ -68,6 +68,8 @@ pub struct RegistryServerConfig {
     pub authorization: Authorization,
     /// Rejects all changes, and does not create the topic.
     pub read_only: bool,
+    /// The compatibility level if none is stored. Default: `BACKWARD`.
+    pub compatibility: Option<&'static str>,
     /// Serves HTTPS instead of HTTP.
     pub tls: Option<ServerTls>,
     /// A file that keeps ids from being given to other schemas after the topic is replaced.
@@ -114,6 +116,7 @@ impl RegistryServerConfig {
             users: Vec::new(),
             authorization: Authorization::default(),
             read_only: false,
+            compatibility: None,
             tls: None,
             id_file: None,
         }
@@ -133,6 +136,7 @@ impl RegistryServer {
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             log_ignored_configs(&store).await;
+            store.state.write().await.default_level = config.compatibility;
             if let Some(path) = &config.id_file {
                 let mut state = store.state.write().await;
                 // This adds the existing ids. After a failure, the next registration reports it.

@@ -19,7 +19,7 @@ const MODES: [&str; 4] = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"
 /// Returns the config or mode in effect for `scope`.
 pub fn effective(state: &State, setting: Setting, scope: &str) -> Value {
     let mut result = match setting {
-        Setting::Config => json!({ LEVEL: "BACKWARD" }),
+        Setting::Config => json!({ LEVEL: state.default_level.unwrap_or("BACKWARD") }),
         Setting::Mode => json!({ "mode": "READWRITE" }),
     };
     for scope in [":.__GLOBAL:", "", &qualify(split_context(scope).0, ""), scope] {

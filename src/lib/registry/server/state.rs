@@ -27,6 +27,8 @@ pub struct State {
     other_spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
     /// The path of the [`IdFile`](super::id_file::IdFile), on a local cluster.
     pub id_file: Option<PathBuf>,
+    /// The compatibility level if none is stored. `None` means `BACKWARD`.
+    pub default_level: Option<&'static str>,
 }
 
 impl State {

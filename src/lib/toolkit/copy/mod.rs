@@ -13,7 +13,7 @@ pub(super) mod stall;
 pub mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -117,12 +117,12 @@ pub struct Copier<'a> {
     positions: Option<GroupMetadata>,
     committed_at: Instant,
     stall: StallMonitor<'a>,
-    /// `None` if expired records may be copied.
+    /// `None` if the user accepts a loss of records.
     expiry: Option<ExpiryCheck>,
     /// `None` unless the target has another schema registry.
     schema_ids: Option<SchemaIdCheck<'a>>,
-    /// The source topics in which a partition was stopped at a conflicting schema id.
-    schema_conflicts: BTreeMap<TopicName, ToolError>,
+    /// See [`Self::take_incomplete`].
+    incomplete: BTreeMap<TopicName, ToolError>,
     reporter: &'a dyn Reporter,
 }
 
@@ -171,25 +171,37 @@ impl<'a> Copier<'a> {
             committed_at: Instant::now(),
             expiry: Some(ExpiryCheck::default()),
             schema_ids: None,
-            schema_conflicts: BTreeMap::new(),
+            incomplete: BTreeMap::new(),
             reporter,
         })
     }
 
-    /// Also copies records that are older than the target's retention.
-    pub fn allow_expired(&mut self) {
+    /// Also copies records that are older than the target's retention, and only warns about those
+    /// that the source deletes first.
+    pub fn allow_loss(&mut self) {
         self.expiry = None;
     }
 
-    /// Ends a partition before a record whose schema id means another schema in the target. See
-    /// [`Self::take_schema_conflicts`].
-    pub(super) fn check_schema_ids(&mut self) {
-        self.schema_ids = Some(SchemaIdCheck::new(self.from, self.to, self.reporter));
+    /// Reports the offsets in `skipped`, which the source deleted before they were copied. The copy
+    /// continues, because stopping would let the source delete more.
+    fn on_gap(&mut self, tp: &TopicPartition, skipped: Range<Offset>) {
+        let Some(error) = source_gap(tp, skipped) else { return };
+        if self.expiry.is_none() {
+            self.reporter.warn(&error.message);
+        } else {
+            self.incomplete.entry(tp.topic.clone()).or_insert(error);
+        }
     }
 
-    /// Returns the source topics that were stopped by a schema id since the last call.
-    pub(super) fn take_schema_conflicts(&mut self) -> BTreeMap<TopicName, ToolError> {
-        std::mem::take(&mut self.schema_conflicts)
+    /// Ends a partition before a record whose schema id means another schema in the target. See
+    /// [`Self::take_incomplete`].
+    pub(super) fn check_schema_ids(&mut self) {
+        self.schema_ids = Some(SchemaIdCheck::new(self.from, self.to));
+    }
+
+    /// Returns the source topics that got a gap or were stopped by a schema id since the last call.
+    pub fn take_incomplete(&mut self) -> BTreeMap<TopicName, ToolError> {
+        std::mem::take(&mut self.incomplete)
     }
 
     /// Carries over the record and byte counts of the copier that this one replaces.
@@ -395,8 +407,14 @@ impl<'a> Copier<'a> {
             }
         }
 
+        if let Some(skipped) = fetched.skipped()
+            && self.writers.contains_key(&tp.topic)
+        {
+            self.on_gap(tp, skipped.start..skipped.end.min(end.unwrap_or(skipped.end)));
+        }
+
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
-        offsets::warn_discontinuity(self.reporter, fetched, end);
+        offsets::warn_rewound(self.reporter, fetched);
         let mut bytes = 0;
         let mut oldest_checked = ExpiryCheck::checked_before();
         let mut conflict = None;
@@ -433,10 +451,10 @@ impl<'a> Copier<'a> {
                 partition: route.keeps_partitions.then_some(tp.partition),
             };
             if let Some(schema_ids) = &mut self.schema_ids {
-                match schema_ids.conflicting_id(&new) {
+                match schema_ids.conflict(&new) {
                     Ok(None) => {}
-                    Ok(Some(id)) => {
-                        conflict = Some((record.offset, id));
+                    Ok(Some(reason)) => {
+                        conflict = Some((record.offset, reason));
                         return ControlFlow::Break(Ok(()));
                     }
                     Err(error) => {
@@ -458,10 +476,10 @@ impl<'a> Copier<'a> {
             }
         })?;
         self.bytes += bytes;
-        if let Some((offset, id)) = conflict {
+        if let Some((offset, reason)) = conflict {
             // The checkpoint stays at this end, so the next run starts at the same record.
             self.ends.insert(tp.clone(), Some(offset));
-            self.schema_conflicts.insert(tp.topic.clone(), schema_conflict(tp, offset, id));
+            self.incomplete.insert(tp.topic.clone(), schema_conflict(tp, offset, &reason));
         }
 
         if let ControlFlow::Break(Err(failure)) = flow {
@@ -766,16 +784,26 @@ fn not_copied(tp: &TopicPartition, offset: Offset, error: ToolError) -> ToolErro
     error.hint("give the target retention.ms=-1, or copy anyway with --allow-loss")
 }
 
-/// Returns the error for a record whose schema id means another schema in the target.
-fn schema_conflict(tp: &TopicPartition, offset: Offset, id: i32) -> ToolError {
-    let message = format!(
-        "cannot mirror {tp} from offset {offset}: schema id {id} is another schema in the target's \
-         registry, so consumers would decode the records wrongly"
-    );
+/// Returns the error for a record whose schema id may mean another schema in the target.
+fn schema_conflict(tp: &TopicPartition, offset: Offset, reason: &str) -> ToolError {
+    let message = format!("cannot mirror {tp} from offset {offset}: {reason}");
     ToolError::new(ToolErrorKind::SchemaConflict, message).hint(
         "encode them again with 'klog consume -s auto -J | klog produce -J --value-schema', or \
          pass --keep-schema-ids and decode them with the source's registry",
     )
+}
+
+/// Returns the error for offsets that the source deleted before they were copied, if there are any.
+pub(super) fn source_gap(tp: &TopicPartition, skipped: Range<Offset>) -> Option<ToolError> {
+    let Range { start, end } = skipped;
+    if end <= start {
+        return None;
+    }
+    let message =
+        format!("{tp}: offset {start} was deleted before it was read; skipping to offset {end}");
+    let hint = "the target lacks those records; raise the source's retention, or accept gaps with \
+         --allow-loss";
+    Some(ToolError::new(ToolErrorKind::SourceGap, message).hint(hint))
 }
 
 /// Returns the error for a target partition that lost acknowledged records.

@@ -94,6 +94,14 @@ impl OffsetMap {
         self.syncs.front().is_some_and(|(_, first)| *first <= target)
     }
 
+    /// Returns the target offset of the first copied record, if the map reaches back to it.
+    pub(crate) fn target_start(&self) -> Option<Offset> {
+        if self.is_partial {
+            return None;
+        }
+        self.syncs.front().map(|(_, target)| *target)
+    }
+
     /// Returns the source offset after the newest record.
     pub(crate) fn source_end(&self) -> Option<Offset> {
         self.last.map(|(source, _)| source.next())

@@ -17,7 +17,8 @@ use crate::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::range_reader::Ranges;
-use crate::toolkit::{Endpoint, Reporter, ToolError, log_end, time_range};
+use crate::toolkit::topic_config::policy_of;
+use crate::toolkit::{Endpoint, Reporter, ToolError, ToolErrorKind, log_end, time_range};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
 /// The committed source offsets of earlier runs.
@@ -185,15 +186,12 @@ impl<'a> CopyPlan<'a> {
         // Every run commits an offset for each source partition.
         let earlier_count = checkpoints.keys().filter(|tp| tp.topic == *from).count();
         if earlier_count > 0 && keeps_partitions != (earlier_count == target_partitions) {
-            self.reporter.warn(&format!(
-                "{from} has gained partitions since the last run: a key may now map to a \
-                 different partition of {to}"
-            ));
+            self.check_moved_keys(copier)?;
         }
         self.check_filter(&checkpoints)?;
         copier.filter_hash = self.params.filter_hash;
 
-        let ends = self.check_source(&checkpoints)?;
+        let ends = self.check_source(copier, &checkpoints)?;
         let offset_maps = match txn {
             Some(id) => self.check_target(id, &checkpoints)?,
             None => BTreeMap::new(),
@@ -221,6 +219,27 @@ impl<'a> CopyPlan<'a> {
             copier.next_transaction()?;
         }
         Ok(total)
+    }
+
+    /// Fails if keys that move to another partition would keep old values in a compacted target.
+    fn check_moved_keys(&self, copier: &Copier<'_>) -> Result<(), ResumeError> {
+        let CopyParams { from, to, .. } = self.params;
+        let message = format!(
+            "{from} has gained partitions since the last run: a key may now map to a different \
+             partition of {to}"
+        );
+        if copier.expiry.is_some() {
+            let admin = self.endpoint.client.admin();
+            let entries = self.endpoint.wait(admin.topic_configs(to.as_str()))?;
+            if policy_of(&entries).contains("compact") {
+                let message =
+                    format!("{message}, where a tombstone would not delete its old value");
+                let error = ToolError::new(ToolErrorKind::LossyTarget, message);
+                return Err(error.hint("copy into a new topic, or pass --allow-loss").into());
+            }
+        }
+        self.reporter.warn(&message);
+        Ok(())
     }
 
     /// Returns the transactional id if its checkpoints matter, which they do only if the target
@@ -275,9 +294,13 @@ impl<'a> CopyPlan<'a> {
         Ok(())
     }
 
-    /// Fetches the source's watermarks, and warns about records that will not be copied. Fails if
-    /// the source ends before a checkpoint.
-    fn check_source(&self, checkpoints: &Checkpoints) -> Result<Watermarks, ResumeError> {
+    /// Fetches the source's watermarks, and reports records that will not be copied. Fails if the
+    /// source ends before a checkpoint.
+    fn check_source(
+        &self,
+        copier: &mut Copier<'_>,
+        checkpoints: &Checkpoints,
+    ) -> Result<Watermarks, ResumeError> {
         let isolation = self.endpoint.client.config().consumer.isolation;
         let ends = self.endpoint.watermarks_at(&self.tps, isolation)?.require_all()?;
         for (tp, committed) in checkpoints {
@@ -286,7 +309,7 @@ impl<'a> CopyPlan<'a> {
             if end < committed.offset {
                 return Err(source_truncated(tp, committed.offset).into());
             }
-            offsets::warn_skipped(self.reporter, tp, committed.offset..start, None);
+            copier.on_gap(tp, committed.offset..start);
         }
         Ok(ends)
     }

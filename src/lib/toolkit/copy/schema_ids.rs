@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use super::schemas::schemas_by_id;
 use crate::client::{ClientError, NewRecord, TopicInfo};
+use crate::toolkit::Endpoint;
 use crate::toolkit::offsets::is_unknown_topic;
 use crate::toolkit::state_topics::SCHEMAS_TOPIC;
-use crate::toolkit::{Endpoint, Reporter};
 use crate::types::{CollectMap as _, TopicName};
 
 /// How long an id counts as unused in the target before the registries are read again.
@@ -27,31 +27,38 @@ pub(super) struct SchemaIdCheck<'a> {
     /// The ids that were missing in the source even after a record had them.
     absent: BTreeSet<i32>,
     loaded_at: Option<Instant>,
-    /// Whether a cluster has refused to serve its registry's topic.
-    is_denied: bool,
-    reporter: &'a dyn Reporter,
+    /// Why a cluster has refused to serve its registry's topic.
+    denial: Option<ClientError>,
 }
 
 impl<'a> SchemaIdCheck<'a> {
-    pub fn new(from: Endpoint<'a>, to: Endpoint<'a>, reporter: &'a dyn Reporter) -> Self {
+    pub fn new(from: Endpoint<'a>, to: Endpoint<'a>) -> Self {
         SchemaIdCheck {
             from,
             to,
             conflicts: BTreeMap::new(),
             absent: BTreeSet::new(),
             loaded_at: None,
-            is_denied: false,
-            reporter,
+            denial: None,
         }
     }
 
-    /// Returns a schema id of the record that means another schema in the target.
-    pub fn conflicting_id(&mut self, record: &NewRecord<'_>) -> Result<Option<i32>, ClientError> {
+    /// Describes a schema id of the record that means another schema in the target, or that cannot
+    /// be checked.
+    pub fn conflict(&mut self, record: &NewRecord<'_>) -> Result<Option<String>, ClientError> {
         let in_headers = record.headers.iter().filter(|header| ID_HEADERS.contains(&header.key));
         let parts = [record.key, record.value].into_iter().chain(in_headers.map(|it| it.value));
         for id in parts.flatten().filter_map(schema_id) {
             if self.conflicts(id)? {
-                return Ok(Some(id));
+                return Ok(Some(format!(
+                    "schema id {id} is another schema in the target's registry, so consumers would \
+                     decode the records wrongly"
+                )));
+            }
+            if let Some(denial) = &self.denial {
+                return Ok(Some(format!(
+                    "cannot check that schema id {id} means the same in both clusters: {denial}"
+                )));
             }
         }
         Ok(None)
@@ -64,7 +71,7 @@ impl<'a> SchemaIdCheck<'a> {
             Some(None) => self.absent.insert(id),
             None => self.loaded_at.is_none_or(|at| at.elapsed() >= RELOAD_AFTER),
         };
-        if is_stale && !self.is_denied {
+        if is_stale && self.denial.is_none() {
             self.load()?;
         }
         Ok(self.conflicts.get(&id) == Some(&Some(true)))
@@ -74,12 +81,7 @@ impl<'a> SchemaIdCheck<'a> {
         match self.compare() {
             Ok(conflicts) => self.conflicts = conflicts,
             Err(error) if error.is_retriable() => return Err(error),
-            Err(error) => {
-                self.is_denied = true;
-                self.reporter.warn(&format!(
-                    "cannot check that schema ids mean the same in both clusters: {error}"
-                ));
-            }
+            Err(error) => self.denial = Some(error),
         }
         self.loaded_at = Some(Instant::now());
         Ok(())

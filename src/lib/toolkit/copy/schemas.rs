@@ -16,16 +16,18 @@ use crate::types::{CollectMap as _, TopicPartition};
 /// The text before the id in [`SchemaRecord::content`].
 const ID_PREFIX: &str = "schema id ";
 
-/// A `SCHEMA` record. Versions and ids are identified by the text that names them in an error
-/// message.
+/// A record for a schema version, a config or a mode. Those and the ids are identified by the text
+/// that names them in an error message.
 struct SchemaRecord {
     version: String,
-    /// The id, a newline and the definition. `None` for a tombstone.
+    /// The id, a newline and the definition, or one line for a config or a mode. `None` for a
+    /// tombstone.
     content: Option<String>,
 }
 
 /// Fails if `target` is the registry's topic and the records of `source` would overwrite one of its
-/// schema ids or subject versions. `hint` is the suggested fix. Sends no request for other topics.
+/// schema ids, subject versions, configs or modes.
+/// `hint` is the suggested fix. Sends no request for other topics.
 pub fn check_schema_conflicts(
     from: Endpoint<'_>,
     source: &TopicInfo,
@@ -116,7 +118,7 @@ fn id_of(content: &str) -> &str {
     content.lines().next().unwrap_or_default()
 }
 
-/// Reads a topic to its end and returns its `SCHEMA` records.
+/// Reads a topic to its end and returns its records.
 fn read(
     endpoint: Endpoint<'_>,
     topic: &TopicInfo,
@@ -159,9 +161,27 @@ fn read(
 /// Returns `None` for other key types and for malformed records, which a registry skips.
 fn decode(key: &[u8], value: &[u8]) -> Option<SchemaRecord> {
     let key: Value = serde_json::from_slice(key).ok()?;
-    if key["keytype"].as_str() != Some("SCHEMA") {
-        return None;
+    match key["keytype"].as_str()? {
+        "SCHEMA" => decode_schema(&key, value),
+        "CONFIG" => decode_setting(&key, value, "compatibility level", "compatibilityLevel"),
+        "MODE" => decode_setting(&key, value, "mode", "mode"),
+        _ => None,
     }
+}
+
+fn decode_setting(key: &Value, value: &[u8], name: &str, field: &str) -> Option<SchemaRecord> {
+    let version = match key["subject"].as_str() {
+        Some(subject) => format!("the {name} of subject '{}'", subject.escape_debug()),
+        None => format!("the global {name}"),
+    };
+    if value.is_empty() {
+        return Some(SchemaRecord { version, content: None });
+    }
+    let value: Value = serde_json::from_slice(value).ok()?;
+    Some(SchemaRecord { version, content: value[field].as_str().map(|it| format!("{it:?}")) })
+}
+
+fn decode_schema(key: &Value, value: &[u8]) -> Option<SchemaRecord> {
     let subject = key["subject"].as_str()?;
     let version = format!("version {} of subject '{}'", key["version"], subject.escape_debug());
     if value.is_empty() {
@@ -204,6 +224,17 @@ mod tests {
             records.push(decode(key.as_bytes(), value.unwrap_or_default().as_bytes()).unwrap());
         }
         records
+    }
+
+    #[test]
+    fn a_level_that_the_target_has_set_itself_is_not_replaced() {
+        let level = |level: &str| {
+            let value = format!(r#"{{"compatibilityLevel":"{level}"}}"#);
+            [decode(br#"{"keytype":"CONFIG","subject":null}"#, value.as_bytes()).unwrap()]
+        };
+        let conflict = Some("the global compatibility level");
+        assert_eq!(first_conflict(&level("NONE"), &level("FULL")), conflict);
+        assert_eq!(first_conflict(&level("FULL"), &level("FULL")), None);
     }
 
     #[test]

@@ -196,6 +196,15 @@ impl Mirror<'_> {
                 })
             };
 
+            let unread_own = existing
+                .zip(offset_map.target_start())
+                .map(|(existing, first_mirrored)| existing.offset.max(start)..first_mirrored)
+                .filter(|unread| !unread.is_empty() && !self.options.allows_loss);
+            if let Some(unread) = unread_own {
+                self.skip(Skipped::Group(group.to_owned()), would_skip(group, &tp, unread.start));
+                continue;
+            }
+
             // Cap the offset at the last mirrored record, so that the group skips nothing that
             // other producers wrote to the target.
             match offset_map
@@ -365,4 +374,15 @@ impl Mirror<'_> {
             shell_quote(group)
         ))
     }
+}
+
+/// Returns the error for a group that has not read the records that the target had before the
+/// mirror.
+fn would_skip(group: &str, tp: &TopicPartition, offset: Offset) -> ToolError {
+    let message = format!(
+        "cannot sync group '{group}' in {tp}: it would skip the target's own records from offset \
+         {offset}"
+    );
+    ToolError::new(ToolErrorKind::LossyTarget, message)
+        .hint("let the group read them in the target first, or pass --allow-loss")
 }

@@ -21,7 +21,7 @@ use crate::client::{
 };
 use crate::toolkit::copy::checkpoint::{CHECKPOINT_RETENTION, METADATA_BYTES_MAX};
 use crate::toolkit::copy::offset_map::OffsetMap;
-use crate::toolkit::copy::{Copier, CopyOutcome, Route, target_deleted};
+use crate::toolkit::copy::{Copier, CopyOutcome, Route, source_gap, target_deleted};
 use crate::toolkit::error::Context;
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks, is_unknown_topic};
@@ -198,6 +198,15 @@ impl<'a> Mirror<'a> {
         }
     }
 
+    /// Makes the run fail at its end, or only warns if the user accepts a loss of records.
+    fn report_loss(&self, what: Skipped, why: ToolError) {
+        if self.options.allows_loss {
+            self.reporter.warn(&why.message);
+        } else {
+            self.skip(what, why);
+        }
+    }
+
     /// Handles a source topic that was deleted between two requests. This is an error except in
     /// follow mode.
     fn on_source_deleted(&self, topic: &TopicName) -> Result<(), ToolError> {
@@ -352,14 +361,18 @@ impl<'a> Mirror<'a> {
             if let Some((at, _)) =
                 saved.get(tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default())
             {
-                offsets::warn_skipped(self.reporter, tp, *at..start, None);
+                if let Some(gap) = source_gap(tp, *at..start) {
+                    self.report_loss(Skipped::Topic(tp.topic.clone()), gap);
+                }
                 if end < *at && !self.options.follows {
                     let advice = "new records at those offsets are mirrored with --follow, or \
                          once the log grows past that offset";
-                    self.reporter.warn(&format!(
+                    let message = format!(
                         "{tp} was truncated in the source after being mirrored up to offset {at}; \
                          {advice}"
-                    ));
+                    );
+                    let error = ToolError::new(ToolErrorKind::SourceTruncated, message);
+                    self.report_loss(Skipped::Topic(tp.topic.clone()), error);
                 }
             }
         }
@@ -487,7 +500,7 @@ impl<'a> Mirror<'a> {
     ) -> Result<Copier<'_>, ToolError> {
         let mut copier = Copier::new(self.from, self.to, None, self.reporter)?;
         if self.options.allows_loss {
-            copier.allow_expired();
+            copier.allow_loss();
         }
         if !self.options.keeps_schema_ids {
             copier.check_schema_ids();
@@ -586,7 +599,7 @@ impl<'a> Mirror<'a> {
                 cancellation,
                 &mut on_progress,
             );
-            for (topic, error) in copier.take_schema_conflicts() {
+            for (topic, error) in copier.take_incomplete() {
                 self.skip(Skipped::Topic(topic), error);
             }
             if let Err(error) = &outcome

@@ -295,11 +295,26 @@ fn expose_serves_the_listener_for_containers_on_its_port() {
 }
 
 #[test]
+fn ui_that_masks_fields_is_skipped() {
+    let masking = "environment: [KAFKA_CLUSTERS_0_MASKING_0_TYPE=REMOVE]";
+    let output = with_service("kafka-ui", masking, "").klog(DRY_RUN).assert_success();
+    assert_contains(&output.stdout, &["skipped", "cannot apply its masking setting"]);
+}
+
+#[test]
+fn registry_keeps_its_default_compatibility_level() {
+    let level = "environment: [SCHEMA_REGISTRY_SCHEMA_COMPATIBILITY_LEVEL=full, \
+         'SCHEMA_REGISTRY_LISTENERS=http://0.0.0.0:8080']";
+    let project = with_service("cp-schema-registry", level, "");
+    project.klog(&DRY_RUN.replace("--dry-run", "-d")).assert_success();
+    assert_contains(&project.klog("schema compatibility").assert_success().stdout, &["FULL"]);
+}
+
+#[test]
 fn settings_that_klog_cannot_apply_are_named() {
     for (image, name, value) in [
         ("cp-schema-registry", "SCHEMA_REGISTRY_LEADER_ELIGIBILITY", "false"),
         ("cp-schema-registry", "SCHEMA_REGISTRY_KAFKASTORE_TOPIC", "other"),
-        ("kafka-ui", "KAFKA_CLUSTERS_0_MASKING_0_TYPE", "REMOVE"),
     ] {
         let output = with_service(image, &format!("environment: [{name}={value}]"), "")
             .klog(DRY_RUN)

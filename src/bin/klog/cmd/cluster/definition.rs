@@ -106,7 +106,7 @@ impl DefinitionArgs {
             environment.changes.push(OptionChange::Compose(None));
         }
         environment.changes.extend(changes);
-        super::secrets::resolve(&mut environment, out)?;
+        super::secrets::resolve(&mut environment)?;
         Ok((description, environment, None))
     }
 

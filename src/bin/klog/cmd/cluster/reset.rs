@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use klog::cluster::{Cluster, KeepTopicsOutcome, OpenClients, ShutdownSignals, StagedData};
+use klog::toolkit::retention;
 use serde::Serialize;
 use serde_json::json;
 
@@ -111,7 +112,7 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = Cluster::peek(&home)?.name;
     let (file, topics, mut environment) = home.definition()?;
     if file.is_some() && !args.keep_topics {
-        secrets::resolve(&mut environment, out)?;
+        secrets::resolve(&mut environment)?;
     }
 
     let action = if args.keep_topics {
@@ -232,6 +233,14 @@ pub async fn restart_on(
         out.warn(format!("a port was no longer free, so the brokers are now {brokers}"));
     }
     warn_open_clients(&open, out);
+    if snapshot.is_some() {
+        // This precedes the nodes' first retention check.
+        let client = cluster.state().connect_launcher(&brokers).await?;
+        let kept = retention::keep_expired(&client).await?;
+        if !kept.is_empty() {
+            out.info(format!("set retention.ms=-1 on {} to keep old records", quoted(kept)));
+        }
+    }
 
     let rejoin = cluster.wait_for_rejoin(&open, timeout.unwrap_or(REJOIN_TIMEOUT));
     let not_rejoined =

@@ -4,18 +4,16 @@ use klog::cluster::Environment;
 use klog::toolkit::properties::providers::Providers;
 
 use crate::error::Failure;
-use crate::output::Output;
 
-/// Replaces the references, and warns about text that only looks like one. Messages never show a
-/// password.
-pub fn resolve(environment: &mut Environment, out: Output) -> Result<(), Failure> {
+/// Replaces the references. Text that only looks like one would be a password that anyone can
+/// guess, so it is an error. Messages never show a password.
+pub fn resolve(environment: &mut Environment) -> Result<(), Failure> {
     let providers = Providers::predeclared(environment.directory());
-    let resolved = environment.resolve_passwords(&|user, password| {
+    let resolved = environment.resolve_passwords(&|password| {
         if providers.has_literal_variable(password) {
-            out.warn(format!(
-                "the password of user '{user}' looks like a variable but is used literally; \
-                 to read it from the environment, write \"${{env:NAME}}\""
-            ));
+            let reason = "it looks like a variable, but is not a reference; to read it from the \
+                 environment, write \"${env:NAME}\"";
+            return Err(reason.to_owned());
         }
         providers.substitute(password)
     });

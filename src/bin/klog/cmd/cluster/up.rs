@@ -114,7 +114,7 @@ pub fn command() -> Subcommand {
              stops the cluster gracefully, and a second Ctrl-C stops it immediately. The data is \
              kept for the next 'klog cluster up'.\n\n\
              If the cluster is already running, its ports stay the same, missing topics are \
-             created, and config changes take effect at the next restart. If it was down, \
+             created, and nodes whose configs have changed are restarted. If it was down, \
              leadership returns to the preferred replicas.\n\n\
              With a Docker Compose file (-f), klog starts its brokers, schema registry and UI on \
              their published ports, and creates its topics. It needs no Docker and runs nothing \
@@ -198,12 +198,25 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut ends = signals::listen()?;
         let start_time = Instant::now();
         let retry_command = if detach { "up -d" } else { "up" };
-        let up = interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(&environment))
-            .await
-            .map_err(|error| {
-                // A file replaces the saved configs.
-                if plan.anew { error } else { with_unset_hint(error, &plan.home, retry_command) }
-            })?;
+        let mut up =
+            interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(&environment))
+                .await
+                .map_err(|error| {
+                    // A file replaces the saved configs.
+                    if plan.anew {
+                        error
+                    } else {
+                        with_unset_hint(error, &plan.home, retry_command)
+                    }
+                })?;
+
+        if !up.outdated.is_empty() {
+            let label = format!("restarting {}", format_nodes(&up.outdated));
+            let restart = up.cluster.restart(&up.outdated, &plan.program);
+            interruptible_by(&mut ends, out, &label, restart)
+                .await
+                .map_err(|error| with_unset_hint(error, &plan.home, retry_command))?;
+        }
 
         if let Some(summary) = &mut summary {
             summary.set_addresses(&plan.home, up.cluster.state());
@@ -235,7 +248,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             warn_unresponsive(&state, out).await;
         }
         if all_run && !plan.topics.is_empty() {
-            warn_topic_differences(&state, &plan.topics, out).await;
+            compare_topics(&state, &plan.topics, out).await;
         }
 
         // Release the cluster's lock, so that `klog cluster kill` and others can change it.
@@ -299,10 +312,15 @@ fn plan(
     let saved = home.read().ok().flatten();
     if compose.is_none()
         && let Some(saved) = saved
-        && saved.options().sasl.is_some()
         && let Some((key, class)) = saved.settings.get_key_value("authorizer.class.name")
     {
         description.settings.entry(key.clone()).or_insert_with(|| class.clone());
+        // Without SASL, these are the only way in.
+        if saved.options().sasl.is_none()
+            && let Some((key, users)) = saved.settings.get_key_value("super.users")
+        {
+            description.settings.entry(key.clone()).or_insert_with(|| users.clone());
+        }
     }
     // `--unset` overrides the file.
     for settings in description
@@ -469,7 +487,7 @@ fn print_started(
     Ok(())
 }
 
-/// Says which nodes were started, and warns about those that are paused or have an old config.
+/// Says which nodes were started, or restarted, and warns about those that are paused.
 fn describe_outcome(up: &Up, elapsed: Duration, out: Output) {
     let Up { cluster, came, outdated } = up;
     let state = cluster.state();
@@ -508,12 +526,7 @@ fn describe_outcome(up: &Up, elapsed: Duration, out: Output) {
     }
 
     if !outdated.is_empty() {
-        let are = if outdated.len() == 1 { "is" } else { "are" };
-        let nodes = format_nodes(outdated);
-        out.warn(format!(
-            "{nodes} {are} still running with the old config; apply the new one with 'klog \
-             cluster restart --rolling'"
-        ));
+        out.info(format!("restarted {} with the new configs", format_nodes(outdated)));
     }
 }
 
@@ -527,11 +540,11 @@ async fn warn_unresponsive(state: &ClusterState, out: Output) {
     }
 }
 
-/// Warns about existing topics that differ from the file, because `up` only creates missing ones.
-async fn warn_topic_differences(state: &ClusterState, description: &[cluster::Topic], out: Output) {
+/// Raises the retention of existing topics to the file's, and warns about their other differences.
+async fn compare_topics(state: &ClusterState, description: &[cluster::Topic], out: Output) {
     let compare = async {
         let client = state.connect_launcher(&state.brokers()).await?;
-        apply::differences(&client, description).await
+        apply::raise_retention(&client, description, out).await
     };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {

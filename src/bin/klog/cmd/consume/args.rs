@@ -75,6 +75,12 @@ pub struct ConsumeArgs {
     /// dead-letter topic, klog stops before that.
     #[arg(long, hide_short_help = true)]
     pub discard_failed: bool,
+    /// With --share, do not set a new group's configs
+    ///
+    /// The brokers' defaults deliver aborted records, and skip the first records of partitions
+    /// that are added later. Setting the configs needs 'alter-configs' on the group.
+    #[arg(long, hide_short_help = true, requires = "share")]
+    pub keep_group_configs: bool,
     /// With -g, give each command up to N records
     ///
     /// They are from one partition, and each ends with the delimiter. A batch ends near 16 MiB.

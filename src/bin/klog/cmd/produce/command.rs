@@ -161,6 +161,12 @@ pub struct ProduceArgs {
     /// later tombstone would not delete it.
     #[arg(long, hide_short_help = true, conflicts_with = "partitioner")]
     pub keep_partitions: bool,
+    /// Accept CSV or TSV that may be misread
+    ///
+    /// That is a header with a number, which may be the first row of data, and a quoted TSV cell
+    /// with a line break and a tab, which may be several rows.
+    #[arg(long, hide_short_help = true)]
+    pub allow_ambiguous: bool,
     /// Send at most N records per second
     #[arg(long, value_name = "N", hide_short_help = true)]
     pub rate: Option<u32>,
@@ -195,7 +201,7 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "FORMAT", hide_short_help = true)]
     pub report: Option<String>,
     /// Also copy the values to stdout
-    #[arg(short = 'T', long)]
+    #[arg(short = 'T', long, hide_short_help = true)]
     pub tee: bool,
 }
 

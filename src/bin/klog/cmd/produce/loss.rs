@@ -131,13 +131,15 @@ impl<'a> LossGuard<'a> {
             "record {number} keeps partition {kept} from the input, but its key maps to \
              {topic}-{of_key}"
         );
-        let entries = match self.session.topic_configs(topic.as_str()) {
-            Err(error) if !error.is_retriable() => Vec::new(),
-            entries => entries?,
+        let compaction = match self.session.topic_configs(topic.as_str()) {
+            Ok(entries) if policy_of(&entries).contains("compact") => Some("is compacted"),
+            Ok(_) => None,
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            Err(_) => Some("has configs that cannot be read, so it may be compacted"),
         };
-        if policy_of(&entries).contains("compact") {
+        if let Some(compaction) = compaction {
             let message =
-                format!("{mismatch}; the topic is compacted, and a tombstone would not delete it");
+                format!("{mismatch}; the topic {compaction}, and a tombstone would not delete it");
             let hint = "partition all records by key with --partitioner murmur2, or pass \
                  --keep-partitions if the topic's producers partition like the input";
             return Err(Failure::failed("wrong_partition", message).hint(hint).into());

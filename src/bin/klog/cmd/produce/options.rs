@@ -37,6 +37,7 @@ pub struct Options {
     pub has_partitioner: bool,
     /// Whether a compacted topic also takes records in other partitions than their keys'.
     pub keeps_partitions: bool,
+    pub allows_ambiguous: bool,
     pub timestamp: Option<WallMs>,
     pub expired: OnExpired,
     pub rate: Option<u32>,
@@ -154,6 +155,7 @@ impl Options {
             partition: args.partition.map(partition).transpose()?,
             has_partitioner: args.partitioner.is_some(),
             keeps_partitions: args.keep_partitions,
+            allows_ambiguous: args.allow_ambiguous,
             expired: on_expired(&args),
             txn: txn(&args)?,
             key_schema: args.key_schema,

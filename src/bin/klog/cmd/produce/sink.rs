@@ -145,6 +145,7 @@ impl<'a> Sink<'a> {
         TableSchema {
             columns: self.value_schema().map(Schema::columns).unwrap_or_default(),
             locale: self.options.locale.clone(),
+            allows_ambiguous: self.options.allows_ambiguous,
         }
     }
 

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use klog::registry::serdes::{SchemaFile, ensure_registered};
 use klog::registry::{
     COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion,
-    Version, relative_to,
+    Version, compatibility_level, relative_to,
 };
 use klog::schema::SchemaType;
 use klog::types::visible;
@@ -544,18 +544,7 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
         given => given,
     };
 
-    let known = |level: &str| {
-        let found = COMPATIBILITY_LEVELS
-            .into_iter()
-            .find(|known| known.eq_ignore_ascii_case(&level.replace('-', "_")));
-        found.ok_or_else(|| {
-            Failure::usage(format!(
-                "invalid level '{level}': expected one of {}",
-                COMPATIBILITY_LEVELS.join(", ")
-            ))
-        })
-    };
-    let level = level.map(known).transpose()?;
+    let level = level.map(compatibility_level).transpose().map_err(Failure::usage)?;
     if reset && level.is_some() {
         return Err(Failure::usage("--reset takes no level").into());
     }

@@ -10,6 +10,7 @@ use klog::client::Password;
 use klog::os::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener};
 use klog::registry::{
     Authorization, RegistryServer, RegistryServerConfig, RegistryStartError, ServerTls,
+    compatibility_level,
 };
 use klog::toolkit::listeners::parse_listen_address;
 use klog::types::TopicName;
@@ -59,6 +60,9 @@ struct ServeArgs {
     /// Reject all changes
     #[arg(long)]
     read_only: bool,
+    /// Compatibility level if none is set [default: BACKWARD]
+    #[arg(long, value_name = "LEVEL", value_parser = compatibility_level)]
+    compatibility: Option<&'static str>,
     /// Serve HTTPS with this certificate
     ///
     /// A PEM chain, or a PKCS #12 or JKS keystore. KLOG_TLS_KEY_PASSWORD holds the password of a
@@ -110,6 +114,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     config.authorization = authorization(args.authorize, args.no_authorize || args.no_auth);
     config.read_only = args.read_only;
+    config.compatibility = args.compatibility;
     config.id_file = klog::cluster::schema_id_file();
     config.tls = https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
     check_authorize(&config, "")?;

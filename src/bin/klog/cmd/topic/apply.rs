@@ -223,8 +223,13 @@ fn note_ineffective(session: &Session, done: &[Step], out: Output) {
     }
 }
 
-/// Returns one line for each difference between existing topics and their declarations.
-pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result<Vec<String>> {
+/// Applies the declared configs with which existing topics retain more records. Returns one line
+/// for each difference that remains.
+pub async fn raise_retention(
+    client: &Client,
+    described: &[Topic],
+    out: Output,
+) -> anyhow::Result<Vec<String>> {
     let declared = by_name(described)?;
     let cluster = client.metadata(Topics::All).await?;
     let configs = configs(client, &cluster, &declared).await?;
@@ -234,12 +239,28 @@ pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result
         }
         (what, _, None) => format!("topic '{}' ({what})", step.topic()),
     };
-    // The broker may not know a topic that was just created.
-    Ok(plan(&declared, &cluster, &BTreeSet::new(), &configs, false)
-        .iter()
-        .filter(|step| !matches!(step, Step::Create(_)))
-        .map(line)
-        .collect())
+
+    let mut remaining = Vec::new();
+    for step in plan(&declared, &cluster, &BTreeSet::new(), &configs, false) {
+        match &step {
+            // The broker may not know a topic that was just created.
+            Step::Create(_) => {}
+            Step::Set { topic, name, to, retains_less: false, .. } if is_retention_limit(name) => {
+                let resource = ConfigResource::topic(topic.as_str());
+                let change = AlterConfig { name: name.clone(), op: AlterOp::Set(to.clone()) };
+                match client.admin().alter_configs(&resource, &[change], false).await {
+                    Ok(()) => out.info(format!("changed {}", line(&step))),
+                    Err(_) => remaining.push(line(&step)),
+                }
+            }
+            _ => remaining.push(line(&step)),
+        }
+    }
+    Ok(remaining)
+}
+
+fn is_retention_limit(name: &str) -> bool {
+    [retention::RETENTION_MS, retention::RETENTION_BYTES].contains(&name)
 }
 
 fn read(path: &str) -> anyhow::Result<Declared> {

@@ -262,7 +262,13 @@ fn loss_question(
         return Ok(None);
     }
 
-    let assignment = |name: &&str| Some(format!("{name}={}", after.get(*name)?));
+    // The brokers do not always report the value that replaces an override.
+    let assignment = |name: &&str| {
+        if changes.iter().any(|change| change.name == *name && change.op == AlterOp::Delete) {
+            return Some(format!("the default {name}"));
+        }
+        Some(format!("{name}={}", after.get(*name)?))
+    };
     let configs = Vec::from_iter(deleting.iter().filter_map(assignment)).join(" and ");
     let state = state_topics::dependents(&name).map(|text| format!("{text}. ")).unwrap_or_default();
     Ok(Some(format!(

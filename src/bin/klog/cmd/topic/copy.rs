@@ -83,7 +83,8 @@ pub struct SafetyArgs {
     /// Copy even if the target would lose records
     ///
     /// Without it, the copy fails if the target's configs would delete records that the source
-    /// retains, or replace their timestamps.
+    /// retains, or replace their timestamps. It also exits with 1 if the source has deleted records
+    /// before they were copied.
     #[arg(long)]
     pub allow_loss: bool,
     #[command(flatten)]
@@ -211,7 +212,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     };
     if args.safety.allow_loss {
-        copier.allow_expired();
+        copier.allow_loss();
     }
     let total = plan.start(&mut copier, target_partitions).map_err(explain)?;
     copy_records(copier, &mut shutdown, params, &filter, total, out)
@@ -398,7 +399,8 @@ fn copy_records(
         }
     });
     let seconds = start_time.elapsed().as_secs_f64();
-    print_summary(from, to, [copier.stored(), copier.bytes], seconds, interrupted, out)
+    let gap = copier.take_incomplete().into_values().next().map(Failure::from);
+    print_summary(from, to, [copier.stored(), copier.bytes], seconds, interrupted.or(gap), out)
 }
 
 /// Aborts a failed copy and says what it has left in the target. Returns the error to report.
@@ -467,7 +469,7 @@ fn print_summary(
     to: &TopicName,
     [records, bytes]: [u64; 2],
     seconds: f64,
-    interrupted: Option<Failure>,
+    incomplete: Option<Failure>,
     out: Output,
 ) -> anyhow::Result<()> {
     if out.json {
@@ -478,12 +480,12 @@ fn print_summary(
             "bytes": bytes,
             "seconds": seconds,
         });
-        if let Some(interrupted) = &interrupted {
-            object["errors"] = json!([out.error_json(interrupted)]);
+        if let Some(incomplete) = &incomplete {
+            object["errors"] = json!([out.error_json(incomplete)]);
         }
         out.print_json(&object)?;
     } else {
-        if let Some(failure) = &interrupted {
+        if let Some(failure) = &incomplete {
             out.error(failure);
         }
         out.info(format!(
@@ -492,5 +494,5 @@ fn print_summary(
             format_size(bytes)
         ));
     }
-    if interrupted.is_none() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+    if incomplete.is_none() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }

@@ -5,6 +5,7 @@
 //! and TLS for reaching the brokers.
 
 use klog::cluster::{self, ComposeProject, OptionChange, PortChoice};
+use klog::registry::compatibility_level;
 
 use super::program_config::{ProgramConfig, Setting, is_off};
 use super::redpanda::BuiltinRegistry;
@@ -113,7 +114,7 @@ impl Translation<'_> {
     ) -> Result<(), Failure> {
         for each in active {
             match each.role {
-                Role::Registry => self.add_registry(each.service)?,
+                Role::Registry => self.add_registry(each.service, saved)?,
                 Role::Ui => self.add_console(each.service, saved)?,
                 Role::Broker | Role::ZooKeeper | Role::Tool | Role::Other => {}
             }
@@ -136,7 +137,11 @@ impl Translation<'_> {
         Ok(())
     }
 
-    fn add_registry(&mut self, service: &Service) -> Result<(), Failure> {
+    fn add_registry(
+        &mut self,
+        service: &Service,
+        saved: &mut ComposeProject,
+    ) -> Result<(), Failure> {
         if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
             self.add_row(service, "skipped", None, reason);
             return Ok(());
@@ -157,15 +162,10 @@ impl Translation<'_> {
             let failure = service.error_at(&service.location, &reason);
             return Err(failure.hint("provide the file, or skip it with --without registry"));
         }
-        if let Some(level) = config
-            .all(REGISTRY_COMPATIBILITY)
-            .find(|level| !level.value.eq_ignore_ascii_case("backward"))
-        {
-            self.warn_at(
-                service,
-                &level.location,
-                &format!("{} is not applied; set it with 'klog schema compatibility'", level.name),
-            );
+        if let Some(level) = config.all(REGISTRY_COMPATIBILITY).next() {
+            let known = compatibility_level(&level.value)
+                .map_err(|reason| service.error_at(&level.location, &reason))?;
+            saved.registry_compatibility = Some(known.to_owned());
         }
         if let Some(topic) = config.all(&REGISTRY_TOPIC).find(|topic| topic.value != "_schemas") {
             self.warn_at(
@@ -218,23 +218,21 @@ impl Translation<'_> {
                 &format!("the console requires a token, because klog cannot read {problem}"),
             );
         }
-        if let Some(masking) = config.enabled(&KAFKA_UI_MASKING) {
-            self.warn_at(
-                service,
-                &masking.location,
-                &format!("{} is not applied; the console shows whole records", masking.name),
-            );
-        }
 
         saved.console_needs_token =
             config.enabled(UI_LOGIN).is_some() || !config.unreadable.is_empty();
         saved.console_is_read_only = is_read_only(&config);
-        if let Some(setting) = ui_tls(&config) {
-            let reason = format!("klog cannot apply its TLS setting {}", setting.name);
+        let unsupported = match (ui_tls(&config), config.enabled(&KAFKA_UI_MASKING)) {
+            (Some(setting), _) => Some((setting, "TLS", "over plain HTTP")),
+            (None, Some(setting)) => Some((setting, "masking", "that shows whole records")),
+            (None, None) => None,
+        };
+        if let Some((setting, kind, effect)) = unsupported {
+            let reason = format!("klog cannot apply its {kind} setting {}", setting.name);
             self.warn_at(
                 service,
                 &setting.location,
-                &format!("{reason}; add --with console for a console over plain HTTP"),
+                &format!("{reason}; add --with console for a console {effect}"),
             );
             self.add_row(service, "skipped", None, reason);
             return Ok(());

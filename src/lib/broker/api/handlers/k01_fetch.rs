@@ -257,7 +257,7 @@ pub fn begin(
         && !attempt.is_urgent
         && attempt.bytes_len < fetch.bytes_min;
     let barrier = fetch.barrier(&table, &attempt);
-    if !waits && attempt.on_disk.is_empty() && barrier.is_empty() && !attempt.needs_confirmation {
+    if !waits && attempt.on_disk.is_empty() && barrier.is_none() && !attempt.needs_confirmation {
         return Ok(responder.send(cx, fetch.answer(attempt), out));
     }
 
@@ -271,7 +271,7 @@ pub fn begin(
     let late_faults = connection.late_faults.take();
     Ok(Reply::Pending(Box::pin(async move {
         // If the disk hangs, the consumer gets the records that are committed.
-        barrier.pass().await;
+        barrier.unwrap_or_default().pass().await;
         let response = fetch.wait(deadline, unknown, late_faults.as_deref()).await;
         let responder = responder.with_late_faults(late_faults.as_deref());
         Ok(responder.encode(&cx, response))
@@ -488,8 +488,8 @@ impl Fetch {
 
     /// Returns the syncs to wait for, so that a consumer does not take a partition to end before
     /// a record that was acknowledged.
-    fn barrier(&self, table: &Table, attempt: &ReadAttempt) -> ReadBarrier {
-        let mut barrier = ReadBarrier::default();
+    fn barrier(&self, table: &Table, attempt: &ReadAttempt) -> Option<ReadBarrier> {
+        let mut barrier: Option<ReadBarrier> = None;
         for ((topic, requested), result) in self.context.wanted.iter().zip(&attempt.results) {
             if let PartitionResult::Read(fetched, _) = result
                 && fetched.hides_acknowledged
@@ -497,7 +497,8 @@ impl Fetch {
                 && self.reader == Reader::Consumer
                 && let Ok(partition) = self.find(table, topic, requested.partition)
             {
-                barrier.add(partition);
+                // The sync may have ended since the attempt, which is then outdated all the same.
+                barrier.get_or_insert_default().add(partition);
             }
         }
         barrier

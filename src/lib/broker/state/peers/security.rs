@@ -2,7 +2,7 @@
 //! configs.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -30,6 +30,8 @@ pub struct PeerSecurity {
     mode: TlsMode,
     tls: Option<Tls>,
     authorizer: String,
+    /// The first other node that was seen to have an authorizer.
+    authorizing_peer: OnceLock<BrokerId>,
     pub(super) notices: Arc<Notices>,
     /// See [`Peers::foreign_caller`](super::Peers::foreign_caller).
     pub(super) foreign_caller: watch::Sender<Option<IncomingPeer>>,
@@ -85,9 +87,15 @@ impl PeerSecurity {
             mode,
             tls,
             authorizer: describe(authorizer),
+            authorizing_peer: OnceLock::new(),
             notices,
             foreign_caller: watch::Sender::default(),
         })
+    }
+
+    /// Returns another node that has an authorizer, among those that this node has connected to.
+    pub fn authorizing_peer(&self) -> Option<BrokerId> {
+        self.authorizing_peer.get().copied()
     }
 
     /// Authenticates an outgoing connection. It never falls back from TLS to plaintext.
@@ -121,6 +129,9 @@ impl PeerSecurity {
                     target: "klog::broker", node, peer, protocol_version, tls,
                     "connected to node"
                 );
+                if info.authorizer.as_ref().is_some_and(|theirs| *theirs != describe(None)) {
+                    self.authorizing_peer.get_or_init(|| id);
+                }
                 if let Some(theirs) =
                     info.authorizer.clone().filter(|theirs| *theirs != self.authorizer)
                 {

@@ -5,12 +5,11 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::broker::storage::syncs::SyncQueue;
 use crate::log::{JournalFrame, LogError, SyncPlan, SyncPoint};
 use crate::partition::Driver;
 use crate::types::{Offset, Tick, WallMs};
 
-use super::{BrokerObserver, Partition};
+use super::{BrokerObserver, Partition, SyncQueue};
 
 /// How long a read waits for the sync of acknowledged records. Only a hung disk takes longer.
 const READ_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -60,13 +59,9 @@ impl ReadBarrier {
         }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Waits until the syncs have ended, even by failing. Returns `false` if the disk hangs.
     pub(crate) async fn pass(self) -> bool {
-        if self.is_empty() {
+        if self.0.is_empty() {
             return true;
         }
         let ended = async {
@@ -109,7 +104,10 @@ impl Partition {
 }
 
 fn wait_for_sync(driver: &mut Driver<BrokerObserver>) -> Option<SyncWait> {
-    let end = driver.log().filter(|_| driver.has_unsynced())?.end();
+    if !driver.has_unsynced() {
+        return None;
+    }
+    let end = driver.log()?.end();
     let (sender, receiver) = oneshot::channel();
     let waiters = &mut driver.observer.sync.waiters;
     // While the disk hangs, reads keep giving up.

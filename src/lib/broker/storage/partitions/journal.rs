@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::broker::error::PartitionsError;
-use crate::broker::storage::syncs::SyncQueue;
+use crate::broker::storage::partition::SyncQueue;
 use crate::log::{FolderError, Journal, Log, Shutdown};
 use crate::types::{Offset, TopicPartition};
 

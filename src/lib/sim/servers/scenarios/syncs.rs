@@ -58,9 +58,13 @@ fn write_caching_commits_without_a_sync() {
         start(&world).await;
         let (_, others) = controller_and_others(&world);
         let client = client_with_a_record(&world, &others).await;
-        others.iter().for_each(|machine| set_hung(*machine, true));
+        for machine in &others {
+            set_hung(*machine, true);
+        }
         assert_eq!(client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "b").await, ErrorCode::None);
-        others.iter().for_each(|machine| set_hung(*machine, false));
+        for machine in &others {
+            set_hung(*machine, false);
+        }
     });
 }
 

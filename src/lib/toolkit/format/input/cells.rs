@@ -53,13 +53,15 @@ impl CellLocale {
     }
 }
 
-/// The schema that the rows of a table will be encoded with.
+/// How the rows of a table are read, and the schema that they will be encoded with.
 #[derive(Clone, Debug, Default)]
 pub struct TableSchema {
     /// The fields of the schema.
     pub columns: Vec<Column>,
     /// The spelling of cells.
     pub locale: CellLocale,
+    /// Whether to accept a header that looks like data, and TSV quotes that seem to join rows.
+    pub allows_ambiguous: bool,
 }
 
 /// Converts the cells of one file.

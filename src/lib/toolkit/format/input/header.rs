@@ -36,6 +36,7 @@ impl Header {
         input: &[u8],
         at_end: bool,
         delimiters: &[u8],
+        allows_ambiguous: bool,
         warnings: &mut Warnings,
     ) -> Result<Option<Header>, String> {
         // Excel's way to declare the delimiter.
@@ -92,10 +93,10 @@ impl Header {
                 "the first row, '{shown}', is used as the header; if it is a title, add a blank \
                  line below it"
             ));
-        } else if has_number(&row) {
-            warnings.add(&format!(
-                "the first row, '{shown}', is used as the header; if it is data, add a row of \
-                 column names"
+        } else if has_number(&row) && !allows_ambiguous {
+            return Err(format!(
+                "the first row, '{shown}', looks like data; add a row of column names above it, or \
+                 use it as the header with --allow-ambiguous"
             ));
         } else if names.len() == 1 && shown.contains([',', ';']) {
             warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));

@@ -274,8 +274,10 @@ impl<'f> RecordParser<'f> {
         let step = match &mut self.table {
             Some(table) => table.step(input, at_end, &mut self.warnings),
             table @ None => {
-                let header = Header::detect(input, at_end, delimiters, &mut self.warnings)
-                    .map_err(InputError::fatal)?;
+                let allows_ambiguous = self.schema.allows_ambiguous;
+                let header =
+                    Header::detect(input, at_end, delimiters, allows_ambiguous, &mut self.warnings)
+                        .map_err(InputError::fatal)?;
                 let Some(mut header) = header else { return Ok(ParseStep::More) };
                 let types =
                     header.match_columns(&self.schema.columns).map_err(InputError::fatal)?;
@@ -283,7 +285,7 @@ impl<'f> RecordParser<'f> {
                 let step = ParseStep::Padding(header.consumed);
                 let rows = &input[header.consumed..];
                 table
-                    .insert(TableParser::new(header, fields, types, &self.schema.locale))
+                    .insert(TableParser::new(header, fields, types, &self.schema))
                     .preview(rows, at_end);
                 Ok(step)
             }

@@ -4,7 +4,7 @@
 use csv::ByteRecord;
 use memchr::{memchr, memchr_iter, memchr2};
 
-use super::cells::{CellConverter, CellLocale};
+use super::cells::{CellConverter, TableSchema};
 use super::header::Header;
 use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
@@ -26,6 +26,7 @@ pub(super) struct TableParser {
     /// The type of each column.
     types: Vec<CellType>,
     converter: CellConverter,
+    allows_ambiguous: bool,
     row: ByteRecord,
     json: Vec<u8>,
 }
@@ -40,6 +41,7 @@ impl Clone for TableParser {
             prefixes: self.prefixes.clone(),
             types: self.types.clone(),
             converter: self.converter.clone(),
+            allows_ambiguous: self.allows_ambiguous,
             row: ByteRecord::new(),
             json: Vec::new(),
         }
@@ -51,7 +53,7 @@ impl TableParser {
         header: Header,
         fields: FieldMapping,
         types: Vec<CellType>,
-        locale: &CellLocale,
+        schema: &TableSchema,
     ) -> TableParser {
         let prefix = |(index, name): (usize, &String)| {
             let mut prefix = if index == 0 { b"{".to_vec() } else { b"\",".to_vec() };
@@ -60,13 +62,14 @@ impl TableParser {
             prefix
         };
         let prefixes = header.names.iter().enumerate().map(prefix).collect();
-        let converter = CellConverter::new(locale, header.delimiter);
+        let converter = CellConverter::new(&schema.locale, header.delimiter);
         TableParser {
             header,
             fields,
             prefixes,
             types,
             converter,
+            allows_ambiguous: schema.allows_ambiguous,
             row: ByteRecord::new(),
             json: Vec::new(),
         }
@@ -139,13 +142,15 @@ impl TableParser {
             self.row.extend(text.splitn(CELLS_MAX + 1, |byte| *byte == b'\t'));
             width = filled_width(&self.row);
         } else if is_tsv
+            && !self.allows_ambiguous
             && spans_lines(text)
             && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t'))
         {
-            warnings.add(
-                "a quoted cell contains a line break and a tab; if the file does not use quoting, \
-                 rows were joined",
-            );
+            return Err(invalid(
+                "a quoted cell contains a line break and a tab, so its quotes may be data that \
+                 joins rows; if the file uses quoting, pass --allow-ambiguous"
+                    .to_owned(),
+            ));
         }
 
         if self.row.len() > CELLS_MAX {

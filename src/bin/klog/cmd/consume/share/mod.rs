@@ -54,7 +54,7 @@ pub fn run(
     let topics = selection::topics(&session, options)?;
     session.block_on(start::initialize(
         &session.client,
-        &share.group,
+        share,
         &topics,
         options.range.from,
         out,

@@ -8,10 +8,11 @@ use crate::cmd::consume::options::{Options, parse_offset};
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
 
-/// The value of `--share`, and the flag that depends on it.
+/// The value of `--share`, and the flags that depend on it.
 pub struct ShareOptions {
     pub group: String,
     pub discards_failed: bool,
+    pub keeps_configs: bool,
 }
 
 impl ShareOptions {
@@ -65,7 +66,11 @@ impl ShareOptions {
             .hint("use start, end, N, +N, -N or @TIME, and -e or -c to stop"));
         }
 
-        Ok(Some(ShareOptions { group: group.clone(), discards_failed: args.discard_failed }))
+        Ok(Some(ShareOptions {
+            group: group.clone(),
+            discards_failed: args.discard_failed,
+            keeps_configs: args.keep_group_configs,
+        }))
     }
 
     /// Adapts the printer's options. It must not skip records before `-o N`.

@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 
 use klog::client::{
-    Admin, AlterConfig, AlterOp, Client, ClientError, ConfigSource, ErrorCode, GroupKind,
-    Isolation, try_concurrently,
+    Admin, AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigSource, ErrorCode,
+    GroupKind, Isolation, try_concurrently,
 };
 use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use klog::toolkit::groups::GroupState;
@@ -13,6 +13,7 @@ use klog::toolkit::offsets::{self, Watermarks};
 use klog::types::TopicName;
 
 use super::config::{ISOLATION_CONFIG, READ_COMMITTED, fetch_entries};
+use super::options::ShareOptions;
 use crate::cmd::consume::selection::start_offset;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
@@ -25,11 +26,12 @@ const RESET_CONFIG: &str = "share.auto.offset.reset";
 /// they start.
 pub async fn initialize(
     client: &Client,
-    group: &str,
+    share: &ShareOptions,
     topics: &[TopicName],
     from: Option<OffsetExpr>,
     out: Output,
 ) -> anyhow::Result<()> {
+    let group = share.group.as_str();
     let admin = client.admin();
     let cluster = client.cluster();
     let known = admin.share_group_offsets(group).await.map_err(explain_unsupported)?;
@@ -52,8 +54,7 @@ pub async fn initialize(
     }
 
     let configs = fetch_entries(&admin, group).await?;
-    let entry = |name: &str| configs.iter().find(|entry| entry.name == name);
-    let config = entry(RESET_CONFIG);
+    let config = configs.iter().find(|entry| entry.name == RESET_CONFIG);
     let is_set = config.map(|entry| entry.source == ConfigSource::Group);
     let configured = match config.and_then(|entry| entry.value.as_deref()) {
         Some("earliest") => Some(OffsetExpr::Start),
@@ -75,17 +76,8 @@ pub async fn initialize(
         return Ok(());
     }
     let is_new_group = check_type(&admin, group).await?;
-    // The broker's default would deliver aborted records. This precedes the group's creation, so
-    // that no member fetches without it.
-    let has_isolation =
-        entry(ISOLATION_CONFIG).is_some_and(|entry| entry.source == ConfigSource::Group);
-    if is_new_group
-        && !has_isolation
-        && let Err(error) = set_config(&admin, group, ISOLATION_CONFIG, READ_COMMITTED).await
-    {
-        out.warn(format!(
-            "cannot set {ISOLATION_CONFIG}, so the group may receive aborted records: {error}"
-        ));
+    if is_new_group && !share.keeps_configs {
+        set_safe_configs(&admin, group, &configs).await?;
     }
 
     let start =
@@ -120,29 +112,39 @@ pub async fn initialize(
              DescribeConfigs on the group"
         ));
     }
-
-    // With the broker's default, `latest`, the group would skip the first records of partitions
-    // that are added later.
-    if is_new_group
-        && is_set == Some(false)
-        && let Err(error) = set_config(&admin, group, RESET_CONFIG, "earliest").await
-    {
-        out.warn(format!(
-            "cannot set {RESET_CONFIG}, so partitions that are added later may start at their \
-             end: {error}"
-        ));
-    }
     Ok(())
 }
 
-async fn set_config(
+/// Sets the configs that a new group does not have yet. The brokers' defaults would deliver aborted
+/// records, and skip the first records of partitions that are added later. Call it before the group
+/// is created, so that no member fetches without them.
+async fn set_safe_configs(
     admin: &Admin,
     group: &str,
-    name: &str,
-    value: &str,
-) -> Result<(), ClientError> {
-    let change = AlterConfig { name: name.to_owned(), op: AlterOp::Set(value.to_owned()) };
-    admin.alter_group_configs(group, &[change], false).await
+    entries: &[ConfigEntry],
+) -> anyhow::Result<()> {
+    let mut changes = Vec::new();
+    for (name, value) in [(ISOLATION_CONFIG, READ_COMMITTED), (RESET_CONFIG, "earliest")] {
+        if !entries.iter().any(|entry| entry.name == name && entry.source == ConfigSource::Group) {
+            changes.push(AlterConfig { name: name.to_owned(), op: AlterOp::Set(value.to_owned()) });
+        }
+    }
+    if changes.is_empty() {
+        return Ok(());
+    }
+
+    match admin.alter_group_configs(group, &changes, false).await {
+        Err(error) if !error.is_retriable() => {
+            let message = format!(
+                "cannot set the configs of the new share group '{group}', so it could run aborted \
+                 records: {error}"
+            );
+            let hint = "have an administrator create the group with this command and -c 0, or pass \
+                 --keep-group-configs";
+            Err(Failure::failed("group_configs", message).hint(hint).into())
+        }
+        result => Ok(result?),
+    }
 }
 
 /// Fails if the group has another type. Returns whether it has yet to be created.

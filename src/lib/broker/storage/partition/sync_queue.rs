@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 
 use crate::broker::runtime::lock::MutexExt as _;
 
-use super::partition::Partition;
+use super::Partition;
 
 /// The partitions that wait for a sync, each at most once.
 #[derive(Debug, Default)]
