@@ -218,7 +218,7 @@ fn records_deleted_between_runs_are_reported() {
     let other = Node::start();
     let both = [
         "topic copy t c --txn id".to_owned(),
-        format!("mirror {} {}", proxy.address, other.address()),
+        format!("mirror {} {} -t t", proxy.address, other.address()),
     ];
     ok(&proxy.node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&proxy.node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
@@ -299,9 +299,9 @@ fn bounded_read_fails_if_the_group_cannot_be_joined() {
     }
 }
 
-/// Rewrites the next two ListOffsets requests, for the start and end offsets, to query `timestamp`.
-fn rewrite_list_offsets(proxy: &ProxiedNode, timestamp: i64) {
-    for _ in 0..2 {
+/// Rewrites the next `count` ListOffsets requests to query `timestamp`.
+fn rewrite_list_offsets(proxy: &ProxiedNode, count: usize, timestamp: i64) {
+    for _ in 0..count {
         proxy.modify_next(move |requested: &mut ListOffsetsRequest| {
             requested.topics[0].partitions[0].timestamp = timestamp
         });
@@ -332,8 +332,8 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
         let ended = run_proxied(&proxy, words, b"");
         assert!(ended.0 == Some(code) && ended.1.contains(expected), "{words}: {ended:?}");
     }
-    // The wait for open transactions lists the offsets twice before the copy does.
-    (0..3).for_each(|_| rewrite_list_offsets(&proxy, -2));
+    // The wait for open transactions sends five requests before the copy sends its two.
+    rewrite_list_offsets(&proxy, 7, -2);
     let (code, message) = run_proxied(&proxy, "topic copy t c --txn id", b"");
     assert!(code == Some(1) && message.contains(twice), "{message}");
     ok(&proxy.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
@@ -385,7 +385,7 @@ fn consumer_does_not_wait_for_a_truncated_end_offset() {
 fn unknown_end_offset_is_not_treated_as_an_empty_log() {
     let proxy = ProxiedNode::start();
     ok(&proxy.node, &["produce", "t"], b"x\n");
-    rewrite_list_offsets(&proxy, i64::MAX);
+    rewrite_list_offsets(&proxy, 2, i64::MAX);
     check(&proxy.node, &["consume", "t", "-e"], "x\n");
 }
 

@@ -657,7 +657,7 @@ fn copy_and_mirror_ignore_auto_offset_reset_after_a_trim() {
             subcommand.replace("FROM", &from.address).replace("TO", to.address()) + " --profile p";
         let sandbox = Sandbox::new();
         sandbox.run("profile set p -b h:1 -X auto.offset.reset=latest").assert_success();
-        sandbox.run(&words).assert_success();
+        sandbox.run(&format!("{words} --allow-loss")).assert_success();
         let (node, topic) =
             if subcommand.starts_with("mirror") { (&to, "t") } else { (&from.node, "c") };
         check(node, &["consume", topic, "-e"], "2\n3\n");

@@ -157,7 +157,8 @@ impl PartitionResult {
     /// Returns whether the reader has all the data that is available to it.
     fn is_drained(&self) -> bool {
         let PartitionResult::Read(fetched, _) = self else { return false };
-        fetched.slice.is_none() && !fetched.has_more && fetched.diverging.is_none()
+        let has_records = fetched.slice.is_some() || fetched.has_more || fetched.hides_acknowledged;
+        !has_records && fetched.diverging.is_none()
     }
 }
 

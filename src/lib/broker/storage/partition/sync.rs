@@ -125,6 +125,10 @@ pub(super) fn update(driver: &mut Driver<BrokerObserver>) {
     if !driver.has_unsynced() {
         return;
     }
+    if driver.hides_acknowledged() {
+        // A fetch session skips an idle partition, and so would not wait for this sync.
+        driver.observer.consumers.mark();
+    }
     let is_poisoned = driver.log().is_some_and(|log| log.is_poisoned());
     let observer = &mut driver.observer;
     if is_poisoned {
