@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use super::keys::{RACK_AWARE, Scope, key, keys};
 use super::layers::Layers;
+use super::reader::ConfigReader;
 use super::value::{Value, address_counts};
 use super::{ConfigError, Settings, TopicConfig};
 use crate::types::{CollectMap as _, host_addresses, limits};
@@ -186,6 +187,23 @@ pub struct GroupConsumerConfig {
 }
 
 impl GroupConsumerConfig {
+    fn read(reader: &ConfigReader<'_>) -> GroupConsumerConfig {
+        let protocols = reader.list("group.coordinator.rebalance.protocols");
+        let assignors = reader.list("group.consumer.assignors");
+        GroupConsumerConfig {
+            served: protocols.iter().any(|protocol| protocol == "consumer"),
+            members_max: reader.count("group.consumer.max.size"),
+            assignors: assignors.iter().map(|name| assignor(name)).collect(),
+            migration_policy: reader
+                .nullable_text("group.consumer.migration.policy")
+                .unwrap_or_default(),
+            session_ms_min: reader.unsigned("group.consumer.min.session.timeout.ms"),
+            session_ms_max: reader.unsigned("group.consumer.max.session.timeout.ms"),
+            heartbeat_ms_min: reader.unsigned("group.consumer.min.heartbeat.interval.ms"),
+            heartbeat_ms_max: reader.unsigned("group.consumer.max.heartbeat.interval.ms"),
+        }
+    }
+
     /// Checks a group config against the broker's limits. `text` must already be a valid value for
     /// the key.
     pub fn check(&self, name: &str, text: &str) -> Result<(), ConfigError> {
@@ -327,127 +345,98 @@ impl BrokerConfig {
 
     /// Computes the effective config.
     pub fn read(layers: &Layers<'_>) -> BrokerConfig {
-        let value =
-            |name| layers.broker(key(Scope::Broker, name).expect("the key is in the table"));
-        let number = |name| match value(name) {
-            Some(Value::Number(n)) => n,
-            other => unreachable!("{name} is a number, not {other:?}"),
-        };
-        let is_on = |name| value(name) == Some(Value::Boolean(true));
-        let int = |name| i32::try_from(number(name)).expect("the table says that it is an int");
-        let short = |name| i16::try_from(number(name)).unwrap_or(i16::MAX);
-        let count = |name| usize::try_from(number(name)).unwrap_or(0);
-        let ms = |name| u64::try_from(number(name)).unwrap_or(0);
-        let interval_ms = |name| ms(name).max(INTERVAL_MS_MIN.into());
-        let rate =
-            |name| u64::try_from(number(name)).ok().filter(|rate| *rate < i64::MAX.unsigned_abs());
-        let text = |name| match value(name) {
-            Some(Value::Text(text)) => Some(text),
-            Some(other) => unreachable!("{name} is a text, not {other:?}"),
-            None => None,
-        };
-        let list = |name| match value(name) {
-            Some(Value::List(items)) => items,
-            other => unreachable!("{name} is a list, not {other:?}"),
-        };
+        let reader = ConfigReader::for_broker(*layers);
+        let interval_ms = |name| reader.unsigned(name).max(INTERVAL_MS_MIN.into());
+        let rate = |name| reader.limit(name).map(i64::unsigned_abs);
+        let broker_session_ms = reader.unsigned("broker.session.timeout.ms");
+        let connection_overrides = reader.text("max.connections.per.ip.overrides");
 
         BrokerConfig {
-            auto_create_topics: is_on("auto.create.topics.enable"),
-            delete_topics: is_on("delete.topic.enable"),
-            num_partitions: int("num.partitions"),
+            auto_create_topics: reader.is_on("auto.create.topics.enable"),
+            delete_topics: reader.is_on("delete.topic.enable"),
+            num_partitions: reader.int("num.partitions"),
             default_replication_factor: layers
                 .fixed
                 .contains_key("default.replication.factor")
-                .then(|| short("default.replication.factor")),
-            socket_request_bytes_max: count("socket.request.max.bytes"),
-            queued_request_bytes_max: Some(count("queued.max.request.bytes"))
+                .then(|| reader.short("default.replication.factor")),
+            socket_request_bytes_max: reader.count("socket.request.max.bytes"),
+            queued_request_bytes_max: Some(reader.count("queued.max.request.bytes"))
                 .filter(|bytes_max| *bytes_max > 0),
-            connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
-            connections_reauth_ms_max: u64::try_from(number("connections.max.reauth.ms"))
+            connections_idle_ms_max: u64::try_from(reader.number("connections.max.idle.ms")).ok(),
+            connections_reauth_ms_max: u64::try_from(reader.number("connections.max.reauth.ms"))
                 .ok()
                 .filter(|ms| *ms != 0),
-            connections_max: count("max.connections"),
-            connections_per_address_max: count("max.connections.per.ip"),
-            connections_per_address: match value("max.connections.per.ip.overrides") {
-                Some(Value::Text(pairs)) => {
-                    address_counts(&pairs).unwrap_or_default().into_iter().collect_map()
-                }
-                other => unreachable!("max.connections.per.ip.overrides is a text, not {other:?}"),
-            },
-            connections_per_s_max: u32::try_from(number("max.connection.creation.rate"))
+            connections_max: reader.count("max.connections"),
+            connections_per_address_max: reader.count("max.connections.per.ip"),
+            connections_per_address: address_counts(&connection_overrides)
+                .unwrap_or_default()
+                .into_iter()
+                .collect_map(),
+            connections_per_s_max: u32::try_from(reader.number("max.connection.creation.rate"))
                 .ok()
                 .filter(|rate| *rate < i32::MAX.unsigned_abs()),
-            quota_windows_count: ms("quota.window.num"),
-            quota_window_ms: ms("quota.window.size.seconds").saturating_mul(1000),
-            fetch_bytes_max: count("fetch.max.bytes").min(limits::FETCH_BYTES_MAX),
-            fetch_sessions_max: count("max.incremental.fetch.session.cache.slots"),
-            request_partitions_max: count("max.request.partition.size.limit"),
-            retention_check_ms: ms("log.retention.check.interval.ms"),
-            first_retention_ms: ms("log.initial.task.delay.ms"),
+            quota_windows_count: reader.unsigned("quota.window.num"),
+            quota_window_ms: reader.unsigned("quota.window.size.seconds").saturating_mul(1000),
+            fetch_bytes_max: reader.count("fetch.max.bytes").min(limits::FETCH_BYTES_MAX),
+            fetch_sessions_max: reader.count("max.incremental.fetch.session.cache.slots"),
+            request_partitions_max: reader.count("max.request.partition.size.limit"),
+            retention_check_ms: reader.unsigned("log.retention.check.interval.ms"),
+            first_retention_ms: reader.unsigned("log.initial.task.delay.ms"),
             flush_checkpoint_ms: interval_ms("log.flush.offset.checkpoint.interval.ms"),
             mark_checkpoint_ms: interval_ms("replica.high.watermark.checkpoint.interval.ms"),
-            cleaner: is_on("log.cleaner.enable"),
-            cleaner_keys_bytes_max: count("log.cleaner.dedupe.buffer.size")
+            cleaner: reader.is_on("log.cleaner.enable"),
+            cleaner_keys_bytes_max: reader
+                .count("log.cleaner.dedupe.buffer.size")
                 .max(limits::COMPACTION_KEYS_BYTES_MIN),
             cleaner_rest_ms: interval_ms("log.cleaner.backoff.ms"),
-            producer_expiry_ms: number("producer.id.expiration.ms"),
-            replica_lag_ms_max: ms("replica.lag.time.max.ms"),
-            replica_fetch_bytes_max: int("replica.fetch.max.bytes"),
-            replica_fetch_response_bytes_max: int("replica.fetch.response.max.bytes").max(1),
-            replica_fetch_bytes_min: int("replica.fetch.min.bytes").max(1),
-            replica_fetch_wait_ms: int("replica.fetch.wait.max.ms").max(INTERVAL_MS_MIN.into()),
-            replica_fetch_backoff_ms: ms("replica.fetch.backoff.ms"),
+            producer_expiry_ms: reader.number("producer.id.expiration.ms"),
+            replica_lag_ms_max: reader.unsigned("replica.lag.time.max.ms"),
+            replica_fetch_bytes_max: reader.int("replica.fetch.max.bytes"),
+            replica_fetch_response_bytes_max: reader.int("replica.fetch.response.max.bytes").max(1),
+            replica_fetch_bytes_min: reader.int("replica.fetch.min.bytes").max(1),
+            replica_fetch_wait_ms: reader
+                .int("replica.fetch.wait.max.ms")
+                .max(INTERVAL_MS_MIN.into()),
+            replica_fetch_backoff_ms: reader.unsigned("replica.fetch.backoff.ms"),
             follower_throttle_rate: rate("follower.replication.throttled.rate"),
             leader_throttle_rate: rate("leader.replication.throttled.rate"),
-            group_initial_rebalance_delay_ms: ms("group.initial.rebalance.delay.ms"),
-            group_session_ms_min: int("group.min.session.timeout.ms"),
-            group_session_ms_max: int("group.max.session.timeout.ms"),
-            group_members_max: count("group.max.size"),
-            group_consumer: GroupConsumerConfig {
-                served: list("group.coordinator.rebalance.protocols")
-                    .iter()
-                    .any(|protocol| protocol == "consumer"),
-                members_max: count("group.consumer.max.size"),
-                assignors: list("group.consumer.assignors")
-                    .iter()
-                    .map(|name| assignor(name))
-                    .collect(),
-                migration_policy: text("group.consumer.migration.policy").unwrap_or_default(),
-                session_ms_min: ms("group.consumer.min.session.timeout.ms"),
-                session_ms_max: ms("group.consumer.max.session.timeout.ms"),
-                heartbeat_ms_min: ms("group.consumer.min.heartbeat.interval.ms"),
-                heartbeat_ms_max: ms("group.consumer.max.heartbeat.interval.ms"),
-            },
-            offset_metadata_max: count("offset.metadata.max.bytes"),
-            offsets_retention_ms: number("offsets.retention.minutes").saturating_mul(60_000),
-            offsets_retention_check_ms: ms("offsets.retention.check.interval.ms"),
-            offsets_commit_timeout_ms: ms("offsets.commit.timeout.ms"),
-            offsets_topic_partitions: int("offsets.topic.num.partitions"),
-            offsets_topic_replication: short("offsets.topic.replication.factor"),
-            offsets_topic_segment_bytes: number("offsets.topic.segment.bytes"),
-            transactions_topic_partitions: int("transaction.state.log.num.partitions"),
-            transactions_topic_replication: short("transaction.state.log.replication.factor"),
-            transactions_topic_segment_bytes: number("transaction.state.log.segment.bytes"),
-            transactions_topic_min_isr: int("transaction.state.log.min.isr"),
-            transaction_verification: is_on("transaction.partition.verification.enable"),
-            transaction_timeout_ms_max: int("transaction.max.timeout.ms"),
-            transaction_abort_check_ms: ms(
-                "transaction.abort.timed.out.transaction.cleanup.interval.ms",
-            ),
-            transactional_id_expiration_ms: number("transactional.id.expiration.ms"),
-            transactional_id_check_ms: ms(
-                "transaction.remove.expired.transaction.cleanup.interval.ms",
-            ),
-            broker_heartbeat_ms: ms("broker.heartbeat.interval.ms")
-                .min(ms("broker.session.timeout.ms") / limits::HEARTBEATS_PER_SESSION_MIN)
+            group_initial_rebalance_delay_ms: reader.unsigned("group.initial.rebalance.delay.ms"),
+            group_session_ms_min: reader.int("group.min.session.timeout.ms"),
+            group_session_ms_max: reader.int("group.max.session.timeout.ms"),
+            group_members_max: reader.count("group.max.size"),
+            group_consumer: GroupConsumerConfig::read(&reader),
+            offset_metadata_max: reader.count("offset.metadata.max.bytes"),
+            offsets_retention_ms: reader.number("offsets.retention.minutes").saturating_mul(60_000),
+            offsets_retention_check_ms: reader.unsigned("offsets.retention.check.interval.ms"),
+            offsets_commit_timeout_ms: reader.unsigned("offsets.commit.timeout.ms"),
+            offsets_topic_partitions: reader.int("offsets.topic.num.partitions"),
+            offsets_topic_replication: reader.short("offsets.topic.replication.factor"),
+            offsets_topic_segment_bytes: reader.number("offsets.topic.segment.bytes"),
+            transactions_topic_partitions: reader.int("transaction.state.log.num.partitions"),
+            transactions_topic_replication: reader
+                .short("transaction.state.log.replication.factor"),
+            transactions_topic_segment_bytes: reader.number("transaction.state.log.segment.bytes"),
+            transactions_topic_min_isr: reader.int("transaction.state.log.min.isr"),
+            transaction_verification: reader.is_on("transaction.partition.verification.enable"),
+            transaction_timeout_ms_max: reader.int("transaction.max.timeout.ms"),
+            transaction_abort_check_ms: reader
+                .unsigned("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+            transactional_id_expiration_ms: reader.number("transactional.id.expiration.ms"),
+            transactional_id_check_ms: reader
+                .unsigned("transaction.remove.expired.transaction.cleanup.interval.ms"),
+            broker_heartbeat_ms: reader
+                .unsigned("broker.heartbeat.interval.ms")
+                .min(broker_session_ms / limits::HEARTBEATS_PER_SESSION_MIN)
                 .max(INTERVAL_MS_MIN.into()),
-            broker_session_ms: ms("broker.session.timeout.ms"),
-            quorum_election_ms: ms("controller.quorum.election.timeout.ms"),
-            auto_leader_rebalance: is_on("auto.leader.rebalance.enable"),
-            leader_imbalance_check_s: ms("leader.imbalance.check.interval.seconds"),
-            metadata_snapshot_bytes: ms("metadata.log.max.record.bytes.between.snapshots"),
-            rack_aware: text("replica.selector.class").is_some_and(|class| class == RACK_AWARE),
-            rack: text("broker.rack"),
+            broker_session_ms,
+            quorum_election_ms: reader.unsigned("controller.quorum.election.timeout.ms"),
+            auto_leader_rebalance: reader.is_on("auto.leader.rebalance.enable"),
+            leader_imbalance_check_s: reader.unsigned("leader.imbalance.check.interval.seconds"),
+            metadata_snapshot_bytes: reader
+                .unsigned("metadata.log.max.record.bytes.between.snapshots"),
+            rack_aware: reader.nullable_text("replica.selector.class").as_deref()
+                == Some(RACK_AWARE),
+            rack: reader.nullable_text("broker.rack"),
         }
     }
 

@@ -10,6 +10,7 @@ pub mod yaml;
 mod broker;
 mod keys;
 mod layers;
+mod reader;
 mod topic;
 mod value;
 

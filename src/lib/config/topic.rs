@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::keys::{Scope, key};
 use super::layers::Layers;
-use super::value::Value;
+use super::reader::ConfigReader;
 use super::{ConfigError, Settings};
 use crate::types::{BrokerId, PartitionIndex};
 
@@ -32,6 +31,21 @@ pub enum Compression {
         /// Up to 22. Negative levels are faster.
         level: i32,
     },
+}
+
+impl Compression {
+    fn read(reader: &ConfigReader<'_>) -> Compression {
+        match reader.text("compression.type").as_str() {
+            "uncompressed" => Compression::None,
+            "gzip" => Compression::Gzip {
+                level: u32::try_from(reader.number("compression.gzip.level")).ok(),
+            },
+            "snappy" => Compression::Snappy,
+            "lz4" => Compression::Lz4 { level: reader.size("compression.lz4.level") },
+            "zstd" => Compression::Zstd { level: reader.int("compression.zstd.level") },
+            _ => Compression::Producer,
+        }
+    }
 }
 
 /// The source of a record's timestamp.
@@ -137,74 +151,43 @@ pub struct TopicConfig {
 impl TopicConfig {
     /// Computes the effective config of a topic with the overrides `own`.
     pub fn read(layers: &Layers<'_>, own: &Settings) -> TopicConfig {
-        let value =
-            |name| layers.own(key(Scope::Topic, name).expect("the key is in the table"), own);
-        let number = |name| match value(name) {
-            Some(Value::Number(n)) => n,
-            other => unreachable!("{name} is a number, not {other:?}"),
-        };
-        let size = |name| u32::try_from(number(name)).expect("the table allows no negative sizes");
-        let text = |name| match value(name) {
-            Some(Value::Text(text)) => text,
-            other => unreachable!("{name} is a text, not {other:?}"),
-        };
-        // Some keys use -1 for "no limit", and others use the largest number.
-        let limit = |name| Some(number(name)).filter(|n| 0 <= *n && *n < i64::MAX);
-        let list = |name| match value(name) {
-            Some(Value::List(items)) => items,
-            other => unreachable!("{name} is a list, not {other:?}"),
-        };
-
-        let policies = list("cleanup.policy");
+        let reader = ConfigReader::for_topic(*layers, own);
+        let policies = reader.list("cleanup.policy");
         TopicConfig {
             delete: policies.iter().any(|policy| policy == "delete"),
             compact: policies.iter().any(|policy| policy == "compact"),
-            elects_uncleanly: value("unclean.leader.election.enable") == Some(Value::Boolean(true)),
-            write_caching: value("write.caching") == Some(Value::Boolean(true)),
-            compression: match text("compression.type").as_str() {
-                "uncompressed" => Compression::None,
-                "gzip" => Compression::Gzip {
-                    level: u32::try_from(number("compression.gzip.level")).ok(),
-                },
-                "snappy" => Compression::Snappy,
-                "lz4" => Compression::Lz4 { level: size("compression.lz4.level") },
-                "zstd" => Compression::Zstd {
-                    level: i32::try_from(number("compression.zstd.level")).expect("an int"),
-                },
-                _ => Compression::Producer,
-            },
-            delete_retention_ms: number("delete.retention.ms"),
-            follower_throttled: ThrottledReplicas::read(&list(
-                "follower.replication.throttled.replicas",
-            )),
-            flush_messages: limit("flush.messages"),
-            flush_ms: limit("flush.ms"),
-            index_interval_bytes: size("index.interval.bytes"),
-            leader_throttled: ThrottledReplicas::read(&list(
-                "leader.replication.throttled.replicas",
-            )),
-            max_compaction_lag_ms: limit("max.compaction.lag.ms"),
-            max_message_bytes: size("max.message.bytes"),
-            timestamp_after_max_ms: limit("message.timestamp.after.max.ms"),
-            timestamp_before_max_ms: limit("message.timestamp.before.max.ms"),
-            timestamp_type: match text("message.timestamp.type").as_str() {
+            elects_uncleanly: reader.is_on("unclean.leader.election.enable"),
+            write_caching: reader.is_on("write.caching"),
+            compression: Compression::read(&reader),
+            delete_retention_ms: reader.number("delete.retention.ms"),
+            follower_throttled: ThrottledReplicas::read(
+                &reader.list("follower.replication.throttled.replicas"),
+            ),
+            flush_messages: reader.limit("flush.messages"),
+            flush_ms: reader.limit("flush.ms"),
+            index_interval_bytes: reader.size("index.interval.bytes"),
+            leader_throttled: ThrottledReplicas::read(
+                &reader.list("leader.replication.throttled.replicas"),
+            ),
+            max_compaction_lag_ms: reader.limit("max.compaction.lag.ms"),
+            max_message_bytes: reader.size("max.message.bytes"),
+            timestamp_after_max_ms: reader.limit("message.timestamp.after.max.ms"),
+            timestamp_before_max_ms: reader.limit("message.timestamp.before.max.ms"),
+            timestamp_type: match reader.text("message.timestamp.type").as_str() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
-            min_cleanable_dirty_ratio: match value("min.cleanable.dirty.ratio") {
-                Some(Value::Fraction(ratio, _)) => ratio,
-                other => unreachable!("the ratio is a fraction, not {other:?}"),
-            },
-            min_compaction_lag_ms: number("min.compaction.lag.ms"),
+            min_cleanable_dirty_ratio: reader.fraction("min.cleanable.dirty.ratio"),
+            min_compaction_lag_ms: reader.number("min.compaction.lag.ms"),
             min_insync_replicas: layers
                 .is_set("min.insync.replicas", own)
-                .then(|| size("min.insync.replicas")),
-            retention_bytes: limit("retention.bytes"),
-            retention_ms: limit("retention.ms"),
-            segment_bytes: size("segment.bytes"),
-            segment_index_bytes: size("segment.index.bytes"),
-            segment_jitter_ms: number("segment.jitter.ms"),
-            segment_ms: number("segment.ms"),
+                .then(|| reader.size("min.insync.replicas")),
+            retention_bytes: reader.limit("retention.bytes"),
+            retention_ms: reader.limit("retention.ms"),
+            segment_bytes: reader.size("segment.bytes"),
+            segment_index_bytes: reader.size("segment.index.bytes"),
+            segment_jitter_ms: reader.number("segment.jitter.ms"),
+            segment_ms: reader.number("segment.ms"),
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
 use crate::types::{
     BrokerId, CollectMap as _, DEFAULT_REPLICATION_FACTOR, OrderBy as _, PartitionIndex, Placement,
-    TopicName, limits,
+    TopicId, TopicName, limits,
 };
 
 use super::capacity::Capacity;
@@ -148,9 +148,9 @@ fn create_topic(
     cx: &mut DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Result<Created, ControllerError> {
-    if let Some(existing) = image
-        .topic(&topic.name)
-        .filter(|existing| topic.sending.is_some_and(|sending| sending.has_made(existing.id)))
+    if let Some(existing) = image.topic(&topic.name)
+        && let Some(sending) = topic.sending
+        && sending.has_made(existing.id)
     {
         return Ok(already_created(existing));
     }
@@ -158,51 +158,67 @@ fn create_topic(
     let name = validate_name(image, &topic.name, by_metric_name)?;
     let mut settings = validate_configs(image, topic, cx)?;
 
-    let placed = capacity.for_topic(&name, |capacity| {
-        if topic.assignments.is_empty() {
-            return place_new(topic, placement, capacity, cx);
-        }
-        let placed = check_assignments(topic, placement)?;
-        capacity.reserve(placed.iter().flatten().copied())?;
-        Ok(placed)
-    })?;
+    let placed =
+        capacity.for_topic(&name, |capacity| assign_topic(topic, placement, capacity, cx))?;
     if let (Replication::AtMost(wanted), Some(replicas)) = (topic.replication, placed.first())
         && replicas.len() < usize::try_from(wanted).unwrap_or(0)
     {
         lower_min_isr(&mut settings, replicas.len());
     }
-    let partitions = (0..)
-        .zip(&placed)
-        .map(|(index, replicas)| new_partition(image, index, replicas, placement))
-        .collect::<Result<Vec<_>, _>>()?;
+    let partitions = new_partitions(image, 0, &placed, placement)?;
 
-    let reserved = image
-        .annotations()
-        .reserved_topic_ids
-        .iter()
-        .find(|(_, reserved)| *reserved == name)
-        .map(|(id, _)| *id);
-    let id = reserved
-        .or(topic.sending.map(|sending| sending.topic_id()))
-        .unwrap_or_else(|| (cx.new_id)());
+    // Nothing can fail from here on, so a rejected topic leaves no records.
+    let id = choose_topic_id(image, topic, &name, cx);
     records.push(Record::Topic { name, id });
-    records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition {
-        topic: id,
-        index,
-        partition,
-    }));
-    let set = settings.iter().map(|(name, value)| Record::TopicSetting {
-        topic: id,
-        name: name.clone(),
-        value: Some(value.clone()),
-    });
-    records.extend(set);
+    for (index, partition) in partitions {
+        records.push(Record::Partition { topic: id, index, partition });
+    }
+    for (name, value) in &settings {
+        records.push(Record::TopicSetting {
+            topic: id,
+            name: name.clone(),
+            value: Some(value.clone()),
+        });
+    }
 
     let partitions_count =
         i32::try_from(placed.len()).expect("at most PARTITIONS_PER_REQUEST_MAX are made at once");
-    let replicas_count =
-        placed.first().map_or(0, |replicas| i16::try_from(replicas.len()).unwrap_or(i16::MAX));
+    let replicas_count = i16::try_from(placed.first().map_or(0, Vec::len)).unwrap_or(i16::MAX);
     Ok(Created { id, partitions_count, replicas_count, settings })
+}
+
+/// Chooses the replicas of a new topic, or checks the client's assignment, and reserves them.
+fn assign_topic(
+    topic: &NewTopic,
+    placement: &mut Placement<'_>,
+    capacity: &mut Capacity,
+    cx: &DecisionContext<'_>,
+) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
+    if topic.assignments.is_empty() {
+        return place_new(topic, placement, capacity, cx);
+    }
+    let placed = check_assignments(topic, placement)?;
+    capacity.reserve(placed.iter().flatten().copied())?;
+    Ok(placed)
+}
+
+/// Returns the id of a new topic.
+fn choose_topic_id(
+    image: &ClusterImage,
+    topic: &NewTopic,
+    name: &TopicName,
+    cx: &mut DecisionContext<'_>,
+) -> TopicId {
+    // Open clients still use the id of a topic that a reset or restore removed.
+    let reserved_ids = &image.annotations().reserved_topic_ids;
+    if let Some((id, _)) = reserved_ids.iter().find(|(_, reserved)| reserved == name) {
+        return *id;
+    }
+    match topic.sending {
+        // A retry of the request recognizes its own topic by this id.
+        Some(sending) => sending.topic_id(),
+        None => (cx.new_id)(),
+    }
 }
 
 /// Lowers `min.insync.replicas` for a topic with a capped replication factor. With two replicas,
@@ -227,6 +243,19 @@ fn already_created(topic: &Topic) -> Created {
         replicas_count: i16::try_from(replicas_count).unwrap_or(i16::MAX),
         settings: topic.settings.clone(),
     }
+}
+
+/// Returns the initial states of consecutive partitions, starting at `first_index`.
+fn new_partitions(
+    image: &ClusterImage,
+    first_index: i32,
+    placed: &[Vec<BrokerId>],
+    placement: &Placement<'_>,
+) -> Result<Vec<(PartitionIndex, Partition)>, ControllerError> {
+    (first_index..)
+        .zip(placed)
+        .map(|(index, replicas)| new_partition(image, index, replicas, placement))
+        .collect()
 }
 
 /// Returns the initial state of a partition. All active replicas are in the ISR, because the log is
@@ -507,46 +536,53 @@ fn add_partitions(
         return Err(ControllerError::TooManyPartitions { asked: requested });
     }
 
-    let replicas_count = topic
-        .partitions
-        .first()
-        .map_or(1, |partition| partition.replicas.len() - partition.removing.len());
-    let placed = capacity.for_topic(&topic.name, |capacity| match &request.assignments {
-        Some(rows) if rows.len() != new_count => {
-            let why = format!(
-                "Attempted to add {new_count} additional partition(s), but only {} assignment(s) \
-                 were specified.",
-                rows.len()
-            );
-            Err(ControllerError::BadAssignment { why })
-        }
-        Some(rows) => {
-            let placed = rows
-                .iter()
-                .map(|row| check_replicas(row, Some(replicas_count), placement))
-                .collect::<Result<Vec<_>, _>>()?;
-            capacity.reserve(placed.iter().flatten().copied())?;
-            Ok(placed)
-        }
-        None => {
-            placement.begin_topic(
-                topic.partitions.iter().filter_map(|partition| partition.replicas.first().copied()),
-            );
-            place_many(new_count, replicas_count, placement, capacity)
-        }
+    let assignments = request.assignments.as_deref();
+    let placed = capacity.for_topic(&topic.name, |capacity| {
+        assign_added_partitions(topic, new_count, assignments, placement, capacity)
     })?;
-    let partitions = (current_count..)
-        .zip(&placed)
-        .map(|(index, replicas)| new_partition(image, index, replicas, placement))
-        .collect::<Result<Vec<_>, _>>()?;
+    let partitions = new_partitions(image, current_count, &placed, placement)?;
 
     *added_count = requested;
-    records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition {
-        topic: topic.id,
-        index,
-        partition,
-    }));
+    for (index, partition) in partitions {
+        records.push(Record::Partition { topic: topic.id, index, partition });
+    }
     Ok(PartitionsAdded { partitions_count: request.count })
+}
+
+/// Chooses the replicas of added partitions, or checks the client's assignment, and reserves them.
+fn assign_added_partitions(
+    topic: &Topic,
+    new_count: usize,
+    assignments: Option<&[Vec<i32>]>,
+    placement: &mut Placement<'_>,
+    capacity: &mut Capacity,
+) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
+    // During a reassignment, use the replication factor that it leads to.
+    let replicas_count = match topic.partitions.first() {
+        Some(partition) => partition.replicas.len() - partition.removing.len(),
+        None => 1,
+    };
+    let Some(rows) = assignments else {
+        let preferred_leaders =
+            topic.partitions.iter().filter_map(|partition| partition.replicas.first().copied());
+        placement.begin_topic(preferred_leaders);
+        return place_many(new_count, replicas_count, placement, capacity);
+    };
+
+    if rows.len() != new_count {
+        let why = format!(
+            "Attempted to add {new_count} additional partition(s), but only {} assignment(s) were \
+             specified.",
+            rows.len()
+        );
+        return Err(ControllerError::BadAssignment { why });
+    }
+    let placed = rows
+        .iter()
+        .map(|row| check_replicas(row, Some(replicas_count), placement))
+        .collect::<Result<Vec<_>, _>>()?;
+    capacity.reserve(placed.iter().flatten().copied())?;
+    Ok(placed)
 }
 
 #[cfg(test)]

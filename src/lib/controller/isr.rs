@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::types::BrokerId;
+use crate::types::{BrokerId, PartitionIndex, TopicId};
 
 use super::brokers::registered;
 use super::change::{Elector, PartitionChange};
@@ -25,59 +25,69 @@ pub(super) fn alter(
 ) -> Result<Vec<IsrChangeResult>, ControllerError> {
     registered(image, from)?;
     let elector = Elector::new(image, cx);
-    let mut seen = BTreeSet::new();
-    let mut alter_one = |change: &IsrChange| {
-        let topic = image
-            .topic_by_id(change.topic)
-            .ok_or(ControllerError::UnknownTopicId { id: change.topic })?;
-        let unknown = || ControllerError::UnknownPartition {
-            topic: topic.name.to_string(),
-            partition: change.index.get(),
-        };
-        let current = topic.partition(change.index).ok_or_else(unknown)?;
-        let resigns = change.isr.is_empty();
-        if resigns {
-            check_resignation(current, from, change, &elector)?;
-        } else {
-            check(image, current, from, change)?;
-        }
-        if !seen.insert((change.topic, change.index)) {
-            return Err(ControllerError::Twice {
-                what: format!("Partition {}-{}", topic.name, change.index),
-            });
-        }
-
-        let isr: Vec<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
-        let mut next = if resigns {
-            PartitionChange::new(current).remove_from_isr(from.broker)
-        } else {
-            PartitionChange::new(current).with_isr(&isr)
-        };
-        if image.broker(from.broker).is_some_and(|broker| broker.in_controlled_shutdown) {
-            // The broker kept leading only because it was the last ISR member. Another member can
-            // take over now.
-            next = next.remove_from_isr(from.broker);
-        }
-
-        // Bump the partition epoch even if nothing else changes. A leader proposes the current ISR
-        // to invalidate its earlier proposals, which may still be in flight.
-        let partition = next
-            .build(&elector, elector.config_of(topic))
-            .unwrap_or_else(|| current.with_next_epoch());
-        records.push(Record::Partition {
-            topic: change.topic,
-            index: change.index,
-            partition: partition.clone(),
-        });
-        Ok(partition)
-    };
-
+    let mut altered = BTreeSet::new();
     let mut results = Vec::with_capacity(changes.len());
     for change in changes {
-        let outcome = alter_one(change);
+        let outcome = alter_partition(image, from, change, &elector, &mut altered);
+        if let Ok(partition) = &outcome {
+            records.push(Record::Partition {
+                topic: change.topic,
+                index: change.index,
+                partition: partition.clone(),
+            });
+        }
         results.push(IsrChangeResult { topic: change.topic, index: change.index, outcome });
     }
     Ok(results)
+}
+
+/// Validates one proposal, and returns the partition's new state. `altered` holds the partitions
+/// that the request has already changed.
+fn alter_partition(
+    image: &ClusterImage,
+    from: BrokerRef,
+    change: &IsrChange,
+    elector: &Elector<'_>,
+    altered: &mut BTreeSet<(TopicId, PartitionIndex)>,
+) -> Result<Partition, ControllerError> {
+    let Some(topic) = image.topic_by_id(change.topic) else {
+        return Err(ControllerError::UnknownTopicId { id: change.topic });
+    };
+    let Some(current) = topic.partition(change.index) else {
+        return Err(ControllerError::UnknownPartition {
+            topic: topic.name.to_string(),
+            partition: change.index.get(),
+        });
+    };
+    let resigns = change.isr.is_empty();
+    if resigns {
+        check_resignation(current, from, change, elector)?;
+    } else {
+        check(image, current, from, change)?;
+    }
+    let is_first = altered.insert((change.topic, change.index));
+    if !is_first {
+        return Err(ControllerError::Twice {
+            what: format!("Partition {}-{}", topic.name, change.index),
+        });
+    }
+
+    let isr: Vec<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
+    let mut next = if resigns {
+        PartitionChange::new(current).remove_from_isr(from.broker)
+    } else {
+        PartitionChange::new(current).with_isr(&isr)
+    };
+    if image.broker(from.broker).is_some_and(|broker| broker.in_controlled_shutdown) {
+        // The broker kept leading only because it was the last ISR member. Another member can take
+        // over now.
+        next = next.remove_from_isr(from.broker);
+    }
+
+    // Bump the partition epoch even if nothing else changes. A leader proposes the current ISR to
+    // invalidate its earlier proposals, which may still be in flight.
+    let changed = next.build(elector, elector.config_of(topic));
+    Ok(changed.unwrap_or_else(|| current.with_next_epoch()))
 }
 
 /// Validates an empty proposal, with which a damaged replica gives up its ISR membership and

@@ -136,27 +136,12 @@ impl Groups {
                 out.push(Effect::Reply(ticket, Reply::Heartbeat(result)));
             }
             Event::Leave(ticket, group, leaving) => {
-                let before = self.appends.newest();
-                let result = self.leave(now, &group, leaving, out);
-                self.remove_if_unused(&group);
-                // Hold the reply until the records are committed, because a new coordinator would
-                // restore the members until then.
-                let written = self.appends.newest().filter(|newest| before != Some(*newest));
-                let (_, mut cx) = self.split(now, out);
-                cx.reply_after(written, ticket, Reply::Leave(result));
+                self.handle_leave(now, ticket, &group, leaving, out)
             }
             Event::Beat(ticket, heartbeat_request) => {
                 self.consumer_heartbeat(now, ticket, *heartbeat_request, out)
             }
-            Event::Cluster(cluster) => {
-                let acls_changed = self.cluster.rights != cluster.rights;
-                let changed = cluster.changed_since(&self.cluster);
-                let before = std::mem::replace(&mut self.cluster, cluster);
-                let (groups, mut cx) = self.split(now, out);
-                for group in groups.values_mut() {
-                    group.cluster_changed(&mut cx, &before, &changed, acls_changed);
-                }
-            }
+            Event::Cluster(cluster) => self.update_cluster(now, cluster, out),
             Event::Commit(ticket, commit) => self.commit(now, ticket, commit, out),
             Event::EndTransaction(ticket, end) => {
                 let (_, mut cx) = self.split(now, out);
@@ -387,6 +372,24 @@ impl Groups {
         group.heartbeat(&mut cx, member_ref)
     }
 
+    fn handle_leave(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        group: &str,
+        leaving: Vec<LeavingMember>,
+        out: &mut Vec<Effect>,
+    ) {
+        let before = self.appends.newest();
+        let result = self.leave(now, group, leaving, out);
+        self.remove_if_unused(group);
+        // Hold the reply until the records are committed, because a new coordinator would restore
+        // the members until then.
+        let written = self.appends.newest().filter(|newest| before != Some(*newest));
+        let (_, mut cx) = self.split(now, out);
+        cx.reply_after(written, ticket, Reply::Leave(result));
+    }
+
     fn leave(
         &mut self,
         now: Now,
@@ -420,6 +423,17 @@ impl Groups {
                 group.consumer_heartbeat(&mut cx, ticket, heartbeat_request);
                 self.remove_if_unused(&id);
             }
+        }
+    }
+
+    /// Replaces the cluster metadata, and lets every group react to the changes.
+    fn update_cluster(&mut self, now: Now, cluster: Arc<ClusterView>, out: &mut Vec<Effect>) {
+        let acls_changed = self.cluster.rights != cluster.rights;
+        let changed = cluster.changed_since(&self.cluster);
+        let before = std::mem::replace(&mut self.cluster, cluster);
+        let (groups, mut cx) = self.split(now, out);
+        for group in groups.values_mut() {
+            group.cluster_changed(&mut cx, &before, &changed, acls_changed);
         }
     }
 

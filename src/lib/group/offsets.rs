@@ -148,27 +148,19 @@ impl Group {
         ticket: Ticket,
         commit: CommitOffsets,
     ) {
-        let is_operator = commit.whom.is_operator();
-        let allowed = match &self.consumers {
-            _ if is_operator && self.phase != Phase::Dead => Ok(()),
-            Some(consumers) if self.phase != Phase::Dead => consumers.check_commit(&commit),
-            Some(_) | None => self.check_classic_commit(&commit),
-        };
-        if let Err(error) = allowed {
+        if let Err(error) = self.check_committer(&commit) {
             cx.reply(ticket, Reply::Commit(Err(error)));
             return;
         }
+        // A commit also counts as a heartbeat.
         if let (Some(member), Phase::Stable | Phase::Preparing { .. }) =
             (&commit.whom.member, self.phase)
-            && !is_operator
+            && !commit.whom.is_operator()
         {
             self.expect_heartbeat(cx, member);
         }
 
-        let bytes_len = |one: &OffsetToCommit| {
-            RECORD_BYTES + self.id.len() + one.partition.topic.as_str().len()
-        };
-        if commit.offsets.iter().map(bytes_len).sum::<usize>() > COMMIT_BYTES_MAX {
+        if self.estimate_commit_bytes(&commit.offsets) > COMMIT_BYTES_MAX {
             cx.reply(ticket, Reply::Commit(Err(GroupError::NotCommitted(AppendFailure::TooLarge))));
             return;
         }
@@ -204,11 +196,28 @@ impl Group {
         }
     }
 
-    fn check_classic_commit(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
-        let member_ref = &commit.whom;
+    /// Returns the approximate size of the records for `offsets`, without their metadata.
+    fn estimate_commit_bytes(&self, offsets: &[OffsetToCommit]) -> usize {
+        let fixed_bytes = RECORD_BYTES + self.id.len();
+        offsets.iter().map(|offset| fixed_bytes + offset.partition.topic.as_str().len()).sum()
+    }
+
+    /// Checks that the sender may commit offsets for this group.
+    fn check_committer(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
         if self.phase == Phase::Dead {
             return Err(GroupError::Dead);
         }
+        if commit.whom.is_operator() {
+            return Ok(());
+        }
+        match &self.consumers {
+            Some(consumers) => consumers.check_commit(commit),
+            None => self.check_classic_commit(commit),
+        }
+    }
+
+    fn check_classic_commit(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
+        let member_ref = &commit.whom;
         // An empty group accepts commits from simple consumers and admin tools.
         if member_ref.generation.is_none() && self.phase == Phase::Empty {
             return Ok(());

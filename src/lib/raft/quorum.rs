@@ -144,31 +144,18 @@ impl<D: Disk> Quorum<D> {
             return Err(RaftError::NoLog);
         }
 
-        let applied = stored
-            .snapshot
-            .as_ref()
-            .map_or(stored.base.index, |snapshot| snapshot.get_metadata().index);
-        let election_ticks =
-            usize::try_from(config.election_ticks).expect("a usize has at least 32 bits");
-        let settings = raft::Config {
-            id: raft_id_of(config.me),
-            election_tick: election_ticks,
-            heartbeat_tick: usize::try_from(config.heartbeat_ticks)
-                .expect("a usize has at least 32 bits"),
-            applied,
-            max_size_per_msg: limits::RAFT_MESSAGE_BYTES_MAX,
-            max_inflight_msgs: limits::RAFT_MESSAGES_IN_FLIGHT_MAX,
-            check_quorum: true,
-            pre_vote: true,
-            ..raft::Config::default()
+        let applied = match &stored.snapshot {
+            Some(snapshot) => snapshot.get_metadata().index,
+            None => stored.base.index,
         };
         let members = BTreeMap::from([(applied, stored.members.clone())]);
-        let state = stored
-            .snapshot
-            .as_ref()
-            .map(|snapshot| Output::Restore { index: applied, state: snapshot.data.clone() });
+        let mut out = Vec::new();
+        if let Some(snapshot) = &stored.snapshot {
+            out.push(Output::Restore { index: applied, state: snapshot.data.clone() });
+        }
+        let node_config = raw_node_config(&config, applied);
         let logger = super::logging::logger(config.me);
-        let node = RawNode::new(&settings, Store::new(stored), &logger).map_err(|_| {
+        let node = RawNode::new(&node_config, Store::new(stored), &logger).map_err(|_| {
             RaftError::BadConfig { what: "the stored members do not form a valid quorum" }
         })?;
 
@@ -181,7 +168,7 @@ impl<D: Disk> Quorum<D> {
             config,
             node,
             wal,
-            timeout_ticks: election_ticks,
+            timeout_ticks: node_config.election_tick,
             timeout_for: (0, StateRole::Leader, 0),
             fast_election: None,
             dead_leader: None,
@@ -201,7 +188,7 @@ impl<D: Disk> Quorum<D> {
             diverged_peers: BTreeSet::new(),
             reports: Reports::default(),
             leader_voters_since: None,
-            out: Vec::from_iter(state),
+            out,
             failed: None,
         };
         quorum.emit_members();
@@ -930,6 +917,22 @@ fn initial_state(config: &QuorumConfig) -> StoredState {
     stored.members =
         (config.voters.iter().copied().map(raft_id_of).collect::<Vec<_>>(), Vec::new()).into();
     stored
+}
+
+/// Returns the config for the `raft` crate. `applied` is the last index that needs no replay.
+fn raw_node_config(config: &QuorumConfig, applied: u64) -> raft::Config {
+    let ticks = |count: u32| usize::try_from(count).expect("a usize has at least 32 bits");
+    raft::Config {
+        id: raft_id_of(config.me),
+        election_tick: ticks(config.election_ticks),
+        heartbeat_tick: ticks(config.heartbeat_ticks),
+        applied,
+        max_size_per_msg: limits::RAFT_MESSAGE_BYTES_MAX,
+        max_inflight_msgs: limits::RAFT_MESSAGES_IN_FLIGHT_MAX,
+        check_quorum: true,
+        pre_vote: true,
+        ..raft::Config::default()
+    }
 }
 
 fn is_from_leader(kind: MessageType) -> bool {

@@ -142,28 +142,16 @@ impl<D: Disk> Wal<D> {
             history: History::default(),
         };
 
-        // A file with only part of the magic never completed its first sync, so the node has not
-        // acknowledged anything.
-        let begins_with = |magic: &[u8; 16]| bytes.starts_with(magic) || magic.starts_with(&bytes);
-        let newcomer = begins_with(NEWCOMER_MAGIC);
-        if !newcomer && !begins_with(MAGIC) {
+        let newcomer = has_magic(&bytes, NEWCOMER_MAGIC);
+        if !newcomer && !has_magic(&bytes, MAGIC) {
             return Err(unknown_format(LOG, &bytes, &[MAGIC, NEWCOMER_MAGIC]));
         }
-
-        let mut stored = None;
-        let mut at = MAGIC.len();
-        while let Some(body) = frame(&bytes, at) {
-            let damaged = || RaftError::Damaged { file: LOG, position: at };
-            let read: WireFrame = message::decode(body.clone()).map_err(|_| damaged())?;
-            replay(&mut stored, read).ok_or_else(damaged)?;
-            at += FRAME_HEADER_LEN + body.len();
-        }
-        if at < bytes.len() && has_frame_after(&bytes, at) {
-            return Err(RaftError::Damaged { file: LOG, position: at });
-        }
+        let (stored, valid_len) = replay_frames(&bytes)?;
         let Some(stored) = stored else {
             // The file holds at most a torn first frame.
-            wal.pending_repair = (!bytes.is_empty()).then_some(Repair::Truncate);
+            if !bytes.is_empty() {
+                wal.pending_repair = Some(Repair::Truncate);
+            }
             return Ok((wal, fresh.with_snapshot(snapshot)));
         };
 
@@ -171,26 +159,20 @@ impl<D: Disk> Wal<D> {
         // to acknowledge those entries.
         wal.disk.sync(LOG).map_err(io)?;
         wal.history = stored.history.clone();
-        let base = stored.base;
-        if snapshot.as_ref().map_or(INITIAL_BASE.index, |file| file.snapshot.get_metadata().index)
-            < base.index
-        {
-            return Err(RaftError::NoSnapshot);
-        }
-        if let Some(file) = &snapshot {
-            file.check_history(&stored)?;
-        }
+        check_snapshot(snapshot.as_ref(), &stored)?;
+        let log_base = stored.base;
         let stored = StoredState { newcomer, ..stored.with_snapshot(snapshot) };
         if stored.hard_state.commit > stored.last_index() {
-            return Err(RaftError::Damaged { file: LOG, position: at });
+            return Err(RaftError::Damaged { file: LOG, position: valid_len });
         }
 
-        wal.bytes_len = to_u64(at);
-        wal.pending_repair = (at < bytes.len()).then_some(Repair::Truncate);
-        if stored.base != base {
+        wal.bytes_len = to_u64(valid_len);
+        if stored.base != log_base {
             let bytes = to_file(&stored);
             wal.bytes_len = to_u64(bytes.len());
             wal.pending_repair = Some(Repair::Replace(bytes));
+        } else if valid_len < bytes.len() {
+            wal.pending_repair = Some(Repair::Truncate);
         }
         Ok((wal, stored))
     }
@@ -391,6 +373,44 @@ fn read_snapshot<D: Disk>(disk: &mut D) -> Result<Option<SnapshotFile>, RaftErro
     let voters_since = message::number(voters_since).map_err(|_| damaged())?;
     let snapshot = message::snapshot_from_wire(wire).map_err(|_| damaged())?;
     Ok(Some(SnapshotFile { snapshot, term_id, voters_since }))
+}
+
+/// Checks that the snapshot covers the entries that the log has dropped, and has the same history.
+fn check_snapshot(snapshot: Option<&SnapshotFile>, log: &StoredState) -> Result<(), RaftError> {
+    let covered_index = match snapshot {
+        Some(file) => file.snapshot.get_metadata().index,
+        None => INITIAL_BASE.index,
+    };
+    if covered_index < log.base.index {
+        return Err(RaftError::NoSnapshot);
+    }
+    if let Some(file) = snapshot {
+        file.check_history(log)?;
+    }
+    Ok(())
+}
+
+/// Whether a log file starts with `magic`, or ends within it. A file with only part of the magic
+/// never completed its first sync, so the node has not acknowledged anything.
+fn has_magic(bytes: &[u8], magic: &[u8; 16]) -> bool {
+    bytes.starts_with(magic) || magic.starts_with(bytes)
+}
+
+/// Replays a log file up to a torn last frame. Returns the state, unless there is no complete
+/// frame, and the position after the last one.
+fn replay_frames(bytes: &Bytes) -> Result<(Option<StoredState>, usize), RaftError> {
+    let mut stored = None;
+    let mut at = MAGIC.len();
+    while let Some(body) = frame(bytes, at) {
+        let damaged = || RaftError::Damaged { file: LOG, position: at };
+        let read: WireFrame = message::decode(body.clone()).map_err(|_| damaged())?;
+        replay(&mut stored, read).ok_or_else(damaged)?;
+        at += FRAME_HEADER_LEN + body.len();
+    }
+    if at < bytes.len() && has_frame_after(bytes, at) {
+        return Err(RaftError::Damaged { file: LOG, position: at });
+    }
+    Ok((stored, at))
 }
 
 /// Applies one frame to `stored`. Returns `None` if the frame is inconsistent with the earlier

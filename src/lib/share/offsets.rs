@@ -33,47 +33,67 @@ impl ShareGroups {
             return Err(ShareError::Unavailable);
         }
 
-        let group = self.get(&group_id).ok_or(ShareError::NoState)?;
-        let stored = group.partitions.get(&(topic_id, partition));
-        let record = |state| {
-            vec![state_record(
-                &group_id,
-                (topic_id, partition),
-                Some(StateValue { leader_epoch, state }),
-            )]
-        };
-
-        if let Some(state) = state {
-            let stored = &stored
-                .filter(|stored| stored.state.state_epoch == state.state_epoch)
-                .ok_or(ShareError::FencedState)?
-                .state;
-            if state.sequence > stored.sequence
-                && (state.start_offset, &state.ranges) != (stored.start_offset, &stored.ranges)
-            {
-                self.write(env, record(PartitionState { log_epoch: leader_epoch, ..state }))?;
+        let partition = (topic_id, partition);
+        match state {
+            Some(state) => {
+                self.store_state(env, &group_id, partition, leader_epoch, state)?;
+                Ok(None)
             }
-            return Ok(None);
+            None => self.load_state(env, &group_id, partition, leader_epoch).map(Some),
+        }
+    }
+
+    /// Stores a leader's state, unless its state epoch is fenced.
+    fn store_state(
+        &mut self,
+        env: &mut dyn Environment,
+        id: &str,
+        partition: PartitionId,
+        leader_epoch: i32,
+        state: PartitionState,
+    ) -> Result<(), ShareError> {
+        let group = self.get(id).ok_or(ShareError::NoState)?;
+        let stored = &group.partitions.get(&partition).ok_or(ShareError::FencedState)?.state;
+        if stored.state_epoch != state.state_epoch {
+            return Err(ShareError::FencedState);
+        }
+        // A delayed request must not overwrite a later one.
+        if state.sequence <= stored.sequence {
+            return Ok(());
+        }
+        if state.start_offset == stored.start_offset && state.ranges == stored.ranges {
+            return Ok(());
         }
 
-        let state = match stored {
+        let state = PartitionState { log_epoch: leader_epoch, ..state };
+        let record = state_record(id, partition, Some(StateValue { leader_epoch, state }));
+        self.write(env, vec![record])
+    }
+
+    /// Returns the stored state under a new state epoch, which fences all earlier writers.
+    fn load_state(
+        &mut self,
+        env: &mut dyn Environment,
+        id: &str,
+        partition: PartitionId,
+        leader_epoch: i32,
+    ) -> Result<PartitionState, ShareError> {
+        let group = self.get(id).ok_or(ShareError::NoState)?;
+        let (topic_id, _) = partition;
+        let state = match group.partitions.get(&partition) {
             Some(stored) if leader_epoch < stored.leader_epoch => {
                 return Err(ShareError::FencedState);
             }
             Some(stored) => stored.state.clone(),
-            None if group
-                .members
-                .values()
-                .any(|member| !member.partitions(topic_id).is_empty()) =>
-            {
-                PartitionState::default()
-            }
+            None if group.is_assigned_topic(topic_id) => PartitionState::default(),
             None => return Err(ShareError::NoState),
         };
+
         let state = PartitionState { state_epoch: self.last_state_epoch + 1, sequence: 0, ..state };
-        self.write(env, record(state.clone()))?;
+        let value = StateValue { leader_epoch, state: state.clone() };
+        self.write(env, vec![state_record(id, partition, Some(value))])?;
         self.last_state_epoch += 1;
-        Ok(Some(state))
+        Ok(state)
     }
 
     /// Sets start offsets and discards all delivery state, creating the group if necessary. A
@@ -179,6 +199,13 @@ impl ShareGroups {
             return Err(ShareError::NonEmptyGroup);
         }
         Ok(group)
+    }
+}
+
+impl ShareGroup {
+    /// Whether any member is assigned a partition of the topic.
+    fn is_assigned_topic(&self, topic_id: TopicId) -> bool {
+        self.members.values().any(|member| !member.partitions(topic_id).is_empty())
     }
 }
 

@@ -22,6 +22,7 @@ use super::super::state::{CONSUMER, Group, Phase};
 use super::super::subscription::Subscribed;
 use super::super::timers::Timer;
 use super::assign::Assignor;
+use super::heartbeat::MemberLookup;
 use super::member::{Consumer, OwnedPartitions, State};
 use super::record::{ClassicRecord, ConsumerRecord};
 use super::{ConsumerGroup, RecordKey, member_tombstones, session_timeout_ms};
@@ -315,6 +316,7 @@ impl Group {
         }
     }
 
+    /// Adds or updates a classic member. An error includes the member id for the response.
     fn add_classic_member(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -323,60 +325,21 @@ impl Group {
     ) -> Result<MemberId, (Option<MemberId>, GroupError)> {
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().expect("called only for consumer groups");
+        let id = consumers.admit_classic_member(cx, join)?;
         let rejection = |error| (join.member.clone(), error);
-        let is_known = join.member.as_ref().is_some_and(|id| consumers.members.contains_key(id));
-        if !is_known && consumers.count() >= cx.config.consumers_max {
-            return Err((None, GroupError::GroupFull));
-        }
-        let migration = cx.config.migration;
-        if !(migration.upgrades || migration.downgrades)
-            || *join.protocol_type != *CONSUMER
-            || !consumers.supports_any(&join.protocols)
-        {
-            return Err(rejection(GroupError::InconsistentProtocol));
-        }
-
-        let id = match &join.member {
-            Some(id) => id.clone(),
-            None => {
-                let id = join.new_id();
-                // The id need not be stored, because a join with an unknown member id is accepted.
-                if join.id_first && join.instance.is_none() {
-                    return Err((Some(id), GroupError::MemberIdRequired));
-                }
-                id
-            }
-        };
-        let metadata =
+        let encoded =
             join.protocols.first().map(|protocol| protocol.metadata.clone()).unwrap_or_default();
-        let subscription = Subscription::decode(metadata)
-            .map_err(|_| rejection(GroupError::InconsistentProtocol))?;
-        let lookup = match (&join.member, &join.instance) {
-            // Another member has taken over the instance id.
-            (Some(_), Some(instance))
-                if consumers.by_instance.get(instance).is_some_and(|holder| *holder != id) =>
-            {
-                return Err(rejection(GroupError::FencedInstance));
-            }
-            _ => consumers
-                .find_joining_member(&id, join.instance.as_ref(), true)
-                .map_err(rejection)?,
+        let Ok(subscription) = Subscription::decode(encoded) else {
+            return Err(rejection(GroupError::InconsistentProtocol));
         };
+        let lookup = consumers.find_joining_classic_member(&id, join).map_err(rejection)?;
 
         let session_timeout_ms =
             u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
-        let classic = ClassicRecord { session_timeout_ms, protocols: join.protocols.clone() };
-        let rebalance_timeout_ms = join.rebalance_timeout_ms.unwrap_or(session_timeout_ms);
-        let says = ConsumerRecord {
-            instance: join.instance.clone(),
-            client_id: join.client_id.clone(),
-            client_host: join.client_host.clone(),
-            rebalance_timeout_ms: i32::try_from(rebalance_timeout_ms).unwrap_or(i32::MAX),
-            ..metadata_from_subscription(&subscription, classic)
-        };
+        let metadata = metadata_from_join(join, &subscription, session_timeout_ms);
         let (id, subscription_changed) =
             consumers.upsert_member(&group, cx, lookup, records, |known| {
-                (*known != says).then(|| says.clone())
+                if *known == metadata { None } else { Some(metadata.clone()) }
             });
 
         let reported = to_ids(subscription.owned, cx.cluster);
@@ -482,6 +445,53 @@ impl ConsumerGroup {
             && self.members.values().all(|member| member.metadata.classic.is_some())
     }
 
+    /// Checks that a classic member may join, and returns its member id, which is generated if it
+    /// sent none. An error includes the member id for the response.
+    fn admit_classic_member(
+        &self,
+        cx: &StepContext<'_>,
+        join: &Join,
+    ) -> Result<MemberId, (Option<MemberId>, GroupError)> {
+        let is_known = join.member.as_ref().is_some_and(|id| self.members.contains_key(id));
+        if !is_known && self.count() >= cx.config.consumers_max {
+            return Err((None, GroupError::GroupFull));
+        }
+        let migration = cx.config.migration;
+        if !(migration.upgrades || migration.downgrades)
+            || *join.protocol_type != *CONSUMER
+            || !self.supports_any(&join.protocols)
+        {
+            return Err((join.member.clone(), GroupError::InconsistentProtocol));
+        }
+
+        if let Some(id) = &join.member {
+            return Ok(id.clone());
+        }
+        let id = join.new_id();
+        // The id need not be stored, because a join with an unknown member id is accepted.
+        if join.id_first && join.instance.is_none() {
+            return Err((Some(id), GroupError::MemberIdRequired));
+        }
+        Ok(id)
+    }
+
+    /// Finds the member for a JoinGroup request.
+    fn find_joining_classic_member(
+        &self,
+        id: &MemberId,
+        join: &Join,
+    ) -> Result<MemberLookup, GroupError> {
+        if join.member.is_some()
+            && let Some(instance) = &join.instance
+            && let Some(holder) = self.by_instance.get(instance)
+            && holder != id
+        {
+            // Another member has taken over the instance id.
+            return Err(GroupError::FencedInstance);
+        }
+        self.find_joining_member(id, join.instance.as_ref(), true)
+    }
+
     /// Whether every subscribed partition is owned by a member that subscribes to its topic.
     fn is_fully_assigned(&self, cluster: &ClusterView) -> bool {
         let has_owner = |name, tp| {
@@ -579,6 +589,23 @@ impl Consumer {
     /// Returns a classic member's preferred protocol.
     fn protocol(&self) -> Option<&Protocol> {
         self.metadata.classic.as_ref()?.protocols.first()
+    }
+}
+
+/// Builds a classic member's metadata from its JoinGroup request.
+fn metadata_from_join(
+    join: &Join,
+    subscription: &Subscription,
+    session_timeout_ms: u64,
+) -> ConsumerRecord {
+    let classic = ClassicRecord { session_timeout_ms, protocols: join.protocols.clone() };
+    let rebalance_timeout_ms = join.rebalance_timeout_ms.unwrap_or(session_timeout_ms);
+    ConsumerRecord {
+        instance: join.instance.clone(),
+        client_id: join.client_id.clone(),
+        client_host: join.client_host.clone(),
+        rebalance_timeout_ms: i32::try_from(rebalance_timeout_ms).unwrap_or(i32::MAX),
+        ..metadata_from_subscription(subscription, classic)
     }
 }
 

@@ -218,10 +218,10 @@ impl Group {
         &mut self,
         cx: &mut StepContext<'_>,
         ticket: Ticket,
-        heartbeat_request: ConsumerHeartbeat,
+        request: ConsumerHeartbeat,
     ) {
         let mut records = Vec::new();
-        match self.apply_heartbeat(cx, heartbeat_request, &mut records) {
+        match self.apply_heartbeat(cx, request, &mut records) {
             Ok(reply) => self.write(cx, records, Some((ticket, Reply::Beat(Ok(reply))))),
             Err(error) => cx.reply(ticket, Reply::Beat(Err(error))),
         }
@@ -230,117 +230,47 @@ impl Group {
     fn apply_heartbeat(
         &mut self,
         cx: &mut StepContext<'_>,
-        heartbeat_request: ConsumerHeartbeat,
+        request: ConsumerHeartbeat,
         records: &mut Vec<Record>,
     ) -> Result<ConsumerHeartbeatReply, GroupError> {
-        let (id, kind) = heartbeat_request.check().map_err(GroupError::BadBeat)?;
+        let (id, kind) = request.check().map_err(GroupError::BadBeat)?;
         let id = id.clone();
         if self.phase == Phase::Dead {
             return Err(GroupError::Dead);
         }
-        match kind {
+        let instance = request.instance.as_ref();
+        let member_epoch = match kind {
             HeartbeatKind::Leave | HeartbeatKind::Pause => {
-                return self.handle_leave(
-                    cx,
-                    &id,
-                    heartbeat_request.instance.as_ref(),
-                    kind == HeartbeatKind::Pause,
-                );
+                return self.handle_leave(cx, &id, instance, kind == HeartbeatKind::Pause);
             }
-            HeartbeatKind::Join | HeartbeatKind::Report(_) => (),
-        }
+            HeartbeatKind::Join => None,
+            HeartbeatKind::Report(epoch) => Some(epoch),
+        };
 
-        self.check_subscription(cx, &heartbeat_request)?;
+        self.check_subscription(cx, &request)?;
         if self.consumers.is_none() {
-            match kind {
-                HeartbeatKind::Join => self.upgrade(cx, records)?,
-                HeartbeatKind::Report(_) | HeartbeatKind::Leave | HeartbeatKind::Pause => {
-                    return Err(GroupError::GroupNotFound);
-                }
+            if kind != HeartbeatKind::Join {
+                return Err(GroupError::GroupNotFound);
             }
+            self.upgrade(cx, records)?;
         }
 
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().expect("the group was upgraded above");
-        let lookup = match kind {
-            HeartbeatKind::Report(epoch) => consumers.find_member(
-                &id,
-                epoch,
-                heartbeat_request.instance.as_ref(),
-                OwnedPartitions(heartbeat_request.holds.as_ref()),
-            )?,
-            HeartbeatKind::Join | HeartbeatKind::Leave | HeartbeatKind::Pause => {
-                let lookup = consumers.find_joining_member(
-                    &id,
-                    heartbeat_request.instance.as_ref(),
-                    false,
-                )?;
-                if matches!(lookup, MemberLookup::New(_))
-                    && consumers.count() >= cx.config.consumers_max
-                {
-                    return Err(GroupError::GroupFull);
-                }
-                lookup
-            }
+        let reported = request.holds.clone();
+        let owned = OwnedPartitions(reported.as_ref());
+        let lookup = match member_epoch {
+            Some(epoch) => consumers.find_member(&id, epoch, instance, owned)?,
+            None => consumers.admit_member(&id, instance, cx.config.consumers_max)?,
         };
 
-        let sends_full_state = kind == HeartbeatKind::Join || heartbeat_request.is_full();
-        let owned = heartbeat_request.holds.clone();
-        let user = heartbeat_request.user.clone();
-        let previous_topics =
-            consumers.topics_if_identity_changed(&lookup, &heartbeat_request, cx.cluster);
-        let assignor =
-            heartbeat_request.assignor.as_ref().map(|_| consumers.assignor(&cx.config.assignors));
-        let (id, subscription_changed) =
-            consumers.upsert_member(&group, cx, lookup, records, |known| {
-                if heartbeat_request.changes_metadata(known) {
-                    Some(heartbeat_request.merge_into(known.clone()))
-                } else {
-                    None
-                }
-            });
-        consumers.members.get_mut(&id).expect("it was just entered").user = Some(user);
-
-        let needs_new_target = subscription_changed
-            || previous_topics.is_some_and(|previous_topics| {
-                Some(previous_topics)
-                    != consumers
-                        .members
-                        .get(&id)
-                        .map(|member| consumers.visible_topics(member, cx.cluster))
-            })
-            || assignor.is_some_and(|before| before != consumers.assignor(&cx.config.assignors));
-        let assignment_changed = consumers.advance_member(
-            &group,
-            cx,
-            &id,
-            needs_new_target,
-            OwnedPartitions(owned.as_ref()),
-            records,
-        );
-
-        let config = cx.cluster.config_of(&group);
-        let epoch = consumers.assigned_epoch;
-        let is_target_pending = consumers.epoch != consumers.assigned_epoch;
-        let member = consumers.members.get_mut(&id).expect("it was just entered");
-        member.expect_heartbeat(&group, cx, config.session_timeout_ms);
-
-        // Resend the assignment if the member owns something else, because an earlier response may
-        // have been lost.
-        let owns_other =
-            owned.is_some_and(|owned| !owned.iter().eq(member.current.assigned.keys()));
-        let is_busy = is_target_pending || !member.is_reconciled(epoch);
-        let reply = ConsumerHeartbeatReply {
-            epoch: Some(member.current.epoch),
-            interval_ms: if is_busy {
-                config.heartbeat_interval_ms.min(BUSY_INTERVAL_MS)
-            } else {
-                config.heartbeat_interval_ms
-            },
-            assignment: (sends_full_state || assignment_changed || owns_other)
-                .then(|| by_topic(member.current.assigned.keys().copied())),
-            member: id,
-        };
+        let needs_full_state = kind == HeartbeatKind::Join || request.is_full();
+        let (id, needs_new_target) =
+            consumers.update_from_heartbeat(&group, cx, lookup, request, records);
+        let assignment_changed =
+            consumers.advance_member(&group, cx, &id, needs_new_target, owned, records);
+        let needs_assignment = needs_full_state || assignment_changed;
+        let reply = consumers.finish_heartbeat(&group, cx, id, owned, needs_assignment);
         if !records.is_empty() {
             self.update_shared_state(cx);
         }
@@ -386,10 +316,7 @@ impl Group {
 
         if is_temporary {
             let current = &mut member.current;
-            let revoked = std::mem::take(&mut current.revoking);
-            for tp in revoked.keys() {
-                consumers.owners.release(tp, id);
-            }
+            current.finish_revoking(id, &mut consumers.owners);
             if current.state == State::Unrevoked {
                 current.state = State::Unreleased;
             }
@@ -448,7 +375,7 @@ impl ConsumerGroup {
         let holder = instance.and_then(|instance| self.by_instance.get(instance));
         match holder {
             Some(holder) if holder != id => {
-                let before = self.members.get(holder).expect("every static name is a member's");
+                let before = self.members.get(holder).expect("every instance id is a member's");
                 if !is_classic && before.metadata.classic.is_none() && !before.current.is_away {
                     return Err(GroupError::UnreleasedInstance);
                 }
@@ -457,6 +384,96 @@ impl ConsumerGroup {
             Some(_) => Ok(MemberLookup::Known(id.clone())),
             None if self.members.contains_key(id) => Ok(MemberLookup::Known(id.clone())),
             None => Ok(MemberLookup::New(id.clone())),
+        }
+    }
+
+    /// Finds the member for a joining heartbeat. A full group rejects only new members.
+    fn admit_member(
+        &self,
+        id: &MemberId,
+        instance: Option<&InstanceId>,
+        members_max: usize,
+    ) -> Result<MemberLookup, GroupError> {
+        let lookup = self.find_joining_member(id, instance, false)?;
+        if matches!(lookup, MemberLookup::New(_)) && self.count() >= members_max {
+            return Err(GroupError::GroupFull);
+        }
+        Ok(lookup)
+    }
+
+    /// Stores the metadata and user of a heartbeat. Returns the member id and whether a new target
+    /// assignment is needed.
+    fn update_from_heartbeat(
+        &mut self,
+        group: &GroupId,
+        cx: &mut StepContext<'_>,
+        lookup: MemberLookup,
+        request: ConsumerHeartbeat,
+        records: &mut Vec<Record>,
+    ) -> (MemberId, bool) {
+        let user = request.user.clone();
+        let previous_topics = self.topics_if_identity_changed(&lookup, &request, cx.cluster);
+        // Counting the votes visits every member, so do it only if the request has a vote.
+        let previous_assignor =
+            request.assignor.as_ref().map(|_| self.assignor(&cx.config.assignors));
+
+        let (id, subscription_changed) = self.upsert_member(group, cx, lookup, records, |known| {
+            if request.changes_metadata(known) {
+                Some(request.merge_into(known.clone()))
+            } else {
+                None
+            }
+        });
+        self.members.get_mut(&id).expect("it was just entered").user = Some(user);
+
+        if subscription_changed {
+            return (id, true);
+        }
+        let member = self.members.get(&id).expect("it was just entered");
+        if let Some(previous) = previous_topics
+            && previous != self.visible_topics(member, cx.cluster)
+        {
+            return (id, true);
+        }
+        let assignor_changed = previous_assignor
+            .is_some_and(|previous| previous != self.assignor(&cx.config.assignors));
+        (id, assignor_changed)
+    }
+
+    /// Extends the member's session, and returns the response to its heartbeat.
+    fn finish_heartbeat(
+        &mut self,
+        group: &GroupId,
+        cx: &mut StepContext<'_>,
+        id: MemberId,
+        owned: OwnedPartitions<'_>,
+        needs_assignment: bool,
+    ) -> ConsumerHeartbeatReply {
+        let config = cx.cluster.config_of(group);
+        let member = self.members.get_mut(&id).expect("the caller has found it");
+        member.expect_heartbeat(group, cx, config.session_timeout_ms);
+
+        let is_target_pending = self.epoch != self.assigned_epoch;
+        let interval_ms = if is_target_pending || !member.is_reconciled(self.assigned_epoch) {
+            config.heartbeat_interval_ms.min(BUSY_INTERVAL_MS)
+        } else {
+            config.heartbeat_interval_ms
+        };
+
+        // Resend the assignment if the member owns something else, because an earlier response may
+        // have been lost.
+        let assigned = &member.current.assigned;
+        let owns_other = owned.0.is_some_and(|owned| !owned.iter().eq(assigned.keys()));
+        let assignment = if needs_assignment || owns_other {
+            Some(by_topic(assigned.keys().copied()))
+        } else {
+            None
+        };
+        ConsumerHeartbeatReply {
+            member: id,
+            epoch: Some(member.current.epoch),
+            interval_ms,
+            assignment,
         }
     }
 
@@ -484,27 +501,7 @@ impl ConsumerGroup {
                 // If `id` is already a member, drop that entry. It continues with the state of the
                 // static member that it replaces.
                 replaced_own_entry = self.remove_member(group, cx, &id, records).is_some();
-                let old = self
-                    .remove_member(group, cx, &before, records)
-                    .expect("the static name led to it");
-                let mut member = Consumer::new(id.clone(), old.metadata);
-                member.current = old.current;
-                member.target = old.target;
-                member.current.is_away = false;
-                member.current.revoking.clear();
-                if member.current.state == State::Unrevoked {
-                    member.current.state = State::Unreleased;
-                }
-
-                for tp in member.current.assigned.keys() {
-                    self.owners.insert(*tp, &id);
-                }
-                self.subscriptions.add(&member.metadata, cx.cluster);
-                if let Some(instance) = &member.metadata.instance {
-                    self.by_instance.insert(instance.clone(), id.clone());
-                }
-                records.extend(member.records(group));
-                self.members.insert(id.clone(), member);
+                self.replace_static_member(group, cx, &before, &id, records);
                 id
             }
         };
@@ -539,12 +536,43 @@ impl ConsumerGroup {
         (id, subscription_changed || replaced_own_entry)
     }
 
+    /// Moves the state of the static member `old_id` to its new member id.
+    fn replace_static_member(
+        &mut self,
+        group: &GroupId,
+        cx: &mut StepContext<'_>,
+        old_id: &MemberId,
+        id: &MemberId,
+        records: &mut Vec<Record>,
+    ) {
+        let old =
+            self.remove_member(group, cx, old_id, records).expect("the instance id led to it");
+        let mut member = Consumer::new(id.clone(), old.metadata);
+        member.current = old.current;
+        member.target = old.target;
+        member.current.is_away = false;
+        member.current.revoking.clear();
+        if member.current.state == State::Unrevoked {
+            member.current.state = State::Unreleased;
+        }
+
+        for tp in member.current.assigned.keys() {
+            self.owners.insert(*tp, id);
+        }
+        self.subscriptions.add(&member.metadata, cx.cluster);
+        if let Some(instance) = &member.metadata.instance {
+            self.by_instance.insert(instance.clone(), id.clone());
+        }
+        records.extend(member.records(group));
+        self.members.insert(id.clone(), member);
+    }
+
     /// Returns the member's current topics if its user or host has changed, because ACLs may then
     /// give its regex different ones.
     fn topics_if_identity_changed(
         &self,
         lookup: &MemberLookup,
-        heartbeat_request: &ConsumerHeartbeat,
+        request: &ConsumerHeartbeat,
         cluster: &ClusterView,
     ) -> Option<Vec<String>> {
         let (MemberLookup::Known(id)
@@ -554,8 +582,8 @@ impl ConsumerGroup {
             .members
             .get(id)
             .filter(|member| cluster.rights.is_some() && member.metadata.pattern.is_some())?;
-        (member.user.as_ref() != Some(&heartbeat_request.user)
-            || member.metadata.client_host != heartbeat_request.client_host)
+        (member.user.as_ref() != Some(&request.user)
+            || member.metadata.client_host != request.client_host)
             .then(|| self.visible_topics(member, cluster))
     }
 

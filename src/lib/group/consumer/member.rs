@@ -171,48 +171,34 @@ impl Consumer {
                 // the pending revocation is confirmed.
                 for tp in excess.into_iter().filter(|tp| !is_subscribed(tp)) {
                     has_changed = true;
-                    let since = current.assigned.remove(&tp).unwrap_or_default();
-                    current.revoking.insert(tp, since);
+                    current.start_revoking(tp);
                 }
                 return has_changed;
             }
-            let revoked = std::mem::take(&mut current.revoking);
-            for tp in revoked.keys() {
-                owners.release(tp, id);
-            }
+            current.finish_revoking(id, owners);
             has_changed = true;
         }
 
         if !excess.is_empty() && reported.any(&excess) {
             for tp in excess {
-                let since = current.assigned.remove(&tp).unwrap_or_default();
-                current.revoking.insert(tp, since);
+                current.start_revoking(tp);
             }
             // Keep the epoch. If the response is lost, the member reports these partitions again,
             // and would be fenced in a previous epoch.
             current.state = State::Unrevoked;
             return true;
         }
+        // The member does not own these, so they need no revocation.
         for tp in &excess {
             has_changed = true;
             current.assigned.remove(tp);
             owners.release(tp, id);
         }
 
-        let mut state = State::Stable;
-        for tp in target.iter().filter(|tp| is_subscribed(tp)) {
-            if current.assigned.contains_key(tp) {
-                continue;
-            }
-            if owners.is_free(tp) {
-                has_changed = true;
-                owners.insert(*tp, id);
-                current.assigned.insert(*tp, to);
-            } else {
-                state = State::Unreleased;
-            }
-        }
-
+        let assigned_count = current.assigned.len();
+        let wanted = target.iter().filter(|tp| is_subscribed(tp)).copied();
+        let state = current.assign_free(wanted, to, id, owners);
+        has_changed |= current.assigned.len() != assigned_count;
         has_changed |= current.epoch != to || current.state != state;
         current.enter(to, state);
         has_changed
@@ -220,6 +206,44 @@ impl Consumer {
 }
 
 impl CurrentRecord {
+    /// Takes a partition out of the assignment. The member owns it until it confirms that.
+    fn start_revoking(&mut self, tp: TopicIdPartition) {
+        let since = self.assigned.remove(&tp).unwrap_or_default();
+        self.revoking.insert(tp, since);
+    }
+
+    /// Frees the partitions that the member was revoking.
+    pub(super) fn finish_revoking(&mut self, member: &MemberId, owners: &mut Owners) {
+        let revoked = std::mem::take(&mut self.revoking);
+        for tp in revoked.keys() {
+            owners.release(tp, member);
+        }
+    }
+
+    /// Assigns the `wanted` partitions that have no owner. Returns `Unreleased` if other members
+    /// still own some, and otherwise `Stable`.
+    fn assign_free(
+        &mut self,
+        wanted: impl Iterator<Item = TopicIdPartition>,
+        epoch: Generation,
+        member: &MemberId,
+        owners: &mut Owners,
+    ) -> State {
+        let mut state = State::Stable;
+        for tp in wanted {
+            if self.assigned.contains_key(&tp) {
+                continue;
+            }
+            if owners.is_free(&tp) {
+                owners.insert(tp, member);
+                self.assigned.insert(tp, epoch);
+            } else {
+                state = State::Unreleased;
+            }
+        }
+        state
+    }
+
     fn enter(&mut self, epoch: Generation, state: State) {
         if self.epoch != epoch {
             self.previous_epoch = self.epoch;

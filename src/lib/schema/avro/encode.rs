@@ -213,14 +213,7 @@ impl Encoder<'_> {
             source
         };
         let is_wrapped = !errors.is_empty();
-        let schema = self.schema;
-        let is_same_kind =
-            |at: &usize| schema.get(union.branches[*at].type_id).json_kind() == kind_of(json);
-        let mut candidates: Vec<usize> = (0..union.branches.len()).collect();
-        if source != Source::Default {
-            candidates.copy_from_slice(&union.preference);
-            candidates.sort_by_key(|at| !is_same_kind(at));
-        }
+        let candidates = self.branch_order(union, json, source);
         for (tried, at) in candidates.iter().enumerate() {
             match self.encode_branch(union, *at, json, source, depth)? {
                 Ok(()) if source == Source::Default => return Ok(()),
@@ -232,11 +225,20 @@ impl Encoder<'_> {
             }
         }
 
-        // The branch that knows the fields and matches most deeply is probably the intended one.
-        let closest = errors.into_iter().rev().max_by_key(|error| {
-            (error.path.matches(['.', '[']).count(), error.found != UNKNOWN_FIELD)
-        });
-        Err(closest.unwrap_or_else(|| self.mismatch(union_type, json, source)))
+        Err(closest_error(errors).unwrap_or_else(|| self.mismatch(union_type, json, source)))
+    }
+
+    /// Returns the indexes of the branches in the order in which to try them for `json`.
+    fn branch_order(&self, union: &Union, json: &Json, source: Source) -> Vec<usize> {
+        // A default takes the first matching branch in the order of the schema.
+        if source == Source::Default {
+            return (0..union.branches.len()).collect();
+        }
+        // Branches of the value's own JSON kind come first. The sort is stable.
+        let kind = kind_of(json);
+        let mut order = union.preference.clone();
+        order.sort_by_key(|at| self.schema.get(union.branches[*at].type_id).json_kind() != kind);
+        order
     }
 
     /// Fails if the first of `candidates`, which matched, is a record and another record matches
@@ -343,6 +345,15 @@ impl Encoder<'_> {
         };
         DataError::new(self.schema.describe(expected), json.describe() + hint)
     }
+}
+
+/// Returns the error of the union branch that knows the fields and matches most deeply, which is
+/// probably the intended one. The first error wins a tie.
+fn closest_error(errors: Vec<DataError>) -> Option<DataError> {
+    errors
+        .into_iter()
+        .rev()
+        .max_by_key(|error| (error.path.matches(['.', '[']).count(), error.found != UNKNOWN_FIELD))
 }
 
 fn kind_of(json: &Json) -> JsonKind {

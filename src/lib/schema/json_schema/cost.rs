@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 
-use super::graph::{Graph, NodeId, ROOT, Target};
+use super::graph::{Graph, Node, NodeId, ROOT, Target};
 use crate::schema::{DataError, SchemaError};
 
 /// The most subschemas that may be applied inside each other.
@@ -103,6 +103,26 @@ enum Unit {
     ErrorBytes,
 }
 
+impl Unit {
+    /// Returns the cost of applying `node` to `value`, without its subschemas.
+    fn own_cost(self, node: &Node, value: &Value) -> usize {
+        match self {
+            Unit::Visits => {
+                1 + node.edges.len() + value.as_object().map_or(0, |members| members.len())
+            }
+            Unit::ErrorBytes => {
+                let required = node.list("required").iter().filter_map(Value::as_str);
+                let absent_count = required.filter(|name| value.get(*name).is_none()).count();
+                let dependent_bytes =
+                    node.keywords.get("dependentRequired").map_or(0, size_of_value);
+                let errors_count = 1 + absent_count + dependent_bytes / size_of::<Value>();
+                let error_bytes = ERROR_BYTES + size_of_value(value);
+                error_bytes.saturating_mul(errors_count) + node.bytes + node.edges.len()
+            }
+        }
+    }
+}
+
 #[derive(Clone, Copy)]
 struct Cost {
     /// Counts a subschema once for each path that leads to it.
@@ -111,6 +131,16 @@ struct Cost {
     /// How often an enclosing `unevaluated*` may repeat the work: once for each nested subschema of
     /// the same value.
     repeats: usize,
+}
+
+impl Cost {
+    /// Adds the cost of a subschema. A schema with `unevaluated*` applies it `repeats` more times.
+    fn add_nested(&mut self, inner: Cost, repeats: usize, has_unevaluated: bool) {
+        let times = if has_unevaluated { 1 + repeats } else { 1 };
+        self.total = self.total.saturating_add(inner.total.saturating_mul(times));
+        self.height = self.height.max(inner.height + 1);
+        self.repeats = self.repeats.max(repeats);
+    }
 }
 
 struct Estimator<'a> {
@@ -128,24 +158,7 @@ impl Estimator<'_> {
 
     fn visit(&mut self, id: NodeId, value: &Value, depth: usize) -> Option<Cost> {
         let node = &self.graph.nodes[id];
-        let own = match self.unit {
-            Unit::Visits => {
-                1 + node.edges.len() + value.as_object().map_or(0, |members| members.len())
-            }
-            Unit::ErrorBytes => {
-                let absent = node
-                    .list("required")
-                    .iter()
-                    .filter(|name| name.as_str().is_some_and(|name| value.get(name).is_none()));
-                let errors_count = 1
-                    + absent.count()
-                    + node.keywords.get("dependentRequired").map_or(0, size_of_value)
-                        / size_of::<Value>();
-                (ERROR_BYTES + size_of_value(value)).saturating_mul(errors_count)
-                    + node.bytes
-                    + node.edges.len()
-            }
-        };
+        let own = self.unit.own_cost(node, value);
         if depth >= DEPTH_MAX {
             return None;
         }
@@ -153,38 +166,35 @@ impl Estimator<'_> {
 
         let has_unevaluated = node.edges.iter().any(|edge| edge.keyword.starts_with("unevaluated"));
         let mut cost = Cost { total: own, height: 1, repeats: 0 };
-        let mut add = |inner: Cost, repeats: usize| {
-            let times = if has_unevaluated { 1 + repeats } else { 1 };
-            cost.total = cost.total.saturating_add(inner.total.saturating_mul(times));
-            cost.height = cost.height.max(inner.height + 1);
-            cost.repeats = cost.repeats.max(repeats);
-        };
 
-        let members = || value.as_object().into_iter().flatten();
-        for (key, member) in members() {
+        for (key, member) in value.as_object().into_iter().flatten() {
             if let Some(property) = node.properties.get(key) {
-                add(self.visit(*property, member, depth + 1)?, 0);
+                let inner = self.visit(*property, member, depth + 1)?;
+                cost.add_nested(inner, 0, has_unevaluated);
             }
         }
 
         for edge in &node.edges {
             match edge.target {
                 Target::SameValue => {
-                    let visit = if edge.keyword == "$ref" { Self::visit_once } else { Self::visit };
-                    let inner = visit(self, edge.node, value, depth + 1)?;
-                    add(inner, inner.repeats + 1);
+                    let inner = if edge.keyword == "$ref" {
+                        self.visit_once(edge.node, value, depth + 1)?
+                    } else {
+                        self.visit(edge.node, value, depth + 1)?
+                    };
+                    cost.add_nested(inner, inner.repeats + 1, has_unevaluated);
                 }
                 Target::Members => {
-                    for (_, member) in members() {
-                        add(self.visit(edge.node, member, depth + 1)?, 0);
+                    for (_, member) in value.as_object().into_iter().flatten() {
+                        let inner = self.visit(edge.node, member, depth + 1)?;
+                        cost.add_nested(inner, 0, has_unevaluated);
                     }
                 }
                 Target::Items => {
+                    let repeats = usize::from(edge.keyword == "contains");
                     for item in value.as_array().into_iter().flatten() {
-                        add(
-                            self.visit(edge.node, item, depth + 1)?,
-                            usize::from(edge.keyword == "contains"),
-                        );
+                        let inner = self.visit(edge.node, item, depth + 1)?;
+                        cost.add_nested(inner, repeats, has_unevaluated);
                     }
                 }
             }

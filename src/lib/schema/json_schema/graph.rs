@@ -88,6 +88,15 @@ impl Node {
             .chain(self.keywords["pattern"].as_str())
     }
 
+    fn add_reference(&mut self, node: NodeId) {
+        self.edges.push(Edge {
+            keyword: "$ref",
+            key: String::new(),
+            target: Target::SameValue,
+            node,
+        });
+    }
+
     fn add_keyword<'a>(
         &mut self,
         schema: &Value,
@@ -147,90 +156,123 @@ impl Graph {
             .add(documents.base.as_str(), &documents.root)
             .and_then(|builder| builder.prepare())
             .map_err(unresolved)?;
-        let root =
+        let (root, resolver, draft) =
             registry.resolver(documents.base.clone()).lookup("#").map_err(unresolved)?.into_inner();
 
-        // Nodes are numbered as they are found, and built in the same order.
-        let mut ids = HashMap::from([(std::ptr::from_ref(root.0), ROOT)]);
-        let mut queue = VecDeque::from([(root.0, Ok(root.1), root.2)]);
+        let mut found = FoundSchemas::new(root, Ok(resolver), draft);
         let mut nodes = Vec::new();
         let mut copied_bytes = 0;
         let is_new = documents.origin == Origin::New;
 
-        while let Some((schema, resolver, draft)) = queue.pop_front() {
+        while let Some((schema, resolver, draft)) = found.queue.pop_front() {
             let resolver = resolver.map_err(unresolved)?;
-            let mut id_of = |value, resolver, draft| {
-                let next = ids.len();
-                *ids.entry(std::ptr::from_ref(value)).or_insert_with(|| {
-                    queue.push_back((value, resolver, draft));
-                    next
-                })
-            };
-
             let mut node = Node {
                 keywords: schema.as_bool().map_or(Value::Null, Value::Bool),
                 ..Node::default()
             };
+            // Up to draft 7, the keywords next to a `$ref` have no effect.
             let ignores_siblings = draft <= Draft::Draft7 && schema["$ref"].is_string();
             for (keyword, value) in schema.as_object().into_iter().flatten() {
-                if let ("$ref" | "$dynamicRef" | "$recursiveRef", Some(reference)) =
-                    (keyword.as_str(), value.as_str())
-                {
-                    if keyword != "$ref"
-                        && is_new
-                        && resolver.base_uri().as_str().contains("//json-schema.org/")
-                    {
-                        return Err(SchemaError::new(
-                            "a $ref to the meta-schema of draft 2019-09 or 2020-12 is not \
-                             supported",
-                        ));
+                if let Some(reference) = as_reference(keyword, value) {
+                    if is_new && keyword != "$ref" {
+                        check_dynamic_reference(resolver.base_uri().as_str())?;
                     }
-                    let (value, resolver, draft) = match resolver.lookup(reference) {
-                        Ok(resolved) => resolved.into_inner(),
-                        Err(error) if is_new => return Err(unresolved(error)),
-                        Err(_) => {
-                            node.keywords = opaque(reference);
-                            continue;
+                    match resolver.lookup(reference) {
+                        Ok(resolved) => {
+                            let (target, resolver, draft) = resolved.into_inner();
+                            let id = found.add(target, Ok(resolver), draft);
+                            node.add_reference(id);
                         }
-                    };
-                    let id = id_of(value, Ok(resolver), draft);
-                    node.edges.push(Edge {
-                        keyword: "$ref",
-                        key: String::new(),
-                        target: Target::SameValue,
-                        node: id,
-                    });
+                        Err(error) if is_new => return Err(unresolved(error)),
+                        // A registered schema must remain comparable.
+                        Err(_) => node.keywords = opaque(reference),
+                    }
                 } else if !ignores_siblings || keyword == "default" {
                     node.add_keyword(schema, keyword, value, &mut |child| {
                         let draft = draft.detect(child);
-                        id_of(
-                            child,
-                            resolver.in_subresource(draft.create_resource_ref(child)),
-                            draft,
-                        )
+                        let resolver = resolver.in_subresource(draft.create_resource_ref(child));
+                        found.add(child, resolver, draft)
                     });
                 }
             }
 
             node.bytes = size_of_value(&node.keywords);
             copied_bytes += node.bytes;
-            if ids.len() > NODES_MAX || copied_bytes > COPIED_BYTES_MAX {
-                return Err(SchemaError::new(format!(
-                    "the schema exceeds {NODES_MAX} subschemas or {} MiB",
-                    COPIED_BYTES_MAX >> 20
-                )));
-            }
+            check_size(found.ids.len(), copied_bytes)?;
             nodes.push(node);
         }
 
         if is_new {
             check_patterns(&nodes)?;
         }
+        Ok(Graph::from_nodes(nodes))
+    }
+
+    fn from_nodes(nodes: Vec<Node>) -> Graph {
         let has = |prefix| {
             nodes.iter().flat_map(|node| &node.edges).any(|edge| edge.keyword.starts_with(prefix))
         };
-        Ok(Graph { has_references: has("$ref"), has_unevaluated: has("unevaluated"), nodes })
+        Graph { has_references: has("$ref"), has_unevaluated: has("unevaluated"), nodes }
     }
+}
+
+/// The subschemas that have been found so far. They are numbered as they are found, and their nodes
+/// are built in the same order.
+///
+/// `R` holds a subschema's resolver, whose type the `jsonschema` crate does not export.
+struct FoundSchemas<'a, R> {
+    ids: HashMap<*const Value, NodeId>,
+    /// The subschemas that have no node yet.
+    queue: VecDeque<(&'a Value, R, Draft)>,
+}
+
+impl<'a, R> FoundSchemas<'a, R> {
+    fn new(root: &'a Value, resolver: R, draft: Draft) -> FoundSchemas<'a, R> {
+        FoundSchemas {
+            ids: HashMap::from([(std::ptr::from_ref(root), ROOT)]),
+            queue: VecDeque::from([(root, resolver, draft)]),
+        }
+    }
+
+    /// Returns the id of a subschema, and queues the subschema if it is new.
+    fn add(&mut self, schema: &'a Value, resolver: R, draft: Draft) -> NodeId {
+        let address = std::ptr::from_ref(schema);
+        if let Some(id) = self.ids.get(&address) {
+            return *id;
+        }
+        let id = self.ids.len();
+        self.ids.insert(address, id);
+        self.queue.push_back((schema, resolver, draft));
+        id
+    }
+}
+
+/// Returns the URI if the keyword is a reference.
+fn as_reference<'a>(keyword: &str, value: &'a Value) -> Option<&'a str> {
+    match keyword {
+        "$ref" | "$dynamicRef" | "$recursiveRef" => value.as_str(),
+        _ => None,
+    }
+}
+
+/// Rejects a `$dynamicRef` or `$recursiveRef` inside a meta-schema.
+fn check_dynamic_reference(base_uri: &str) -> Result<(), SchemaError> {
+    if base_uri.contains("//json-schema.org/") {
+        return Err(SchemaError::new(
+            "a $ref to the meta-schema of draft 2019-09 or 2020-12 is not supported",
+        ));
+    }
+    Ok(())
+}
+
+fn check_size(nodes_count: usize, copied_bytes: usize) -> Result<(), SchemaError> {
+    if nodes_count > NODES_MAX || copied_bytes > COPIED_BYTES_MAX {
+        return Err(SchemaError::new(format!(
+            "the schema exceeds {NODES_MAX} subschemas or {} MiB",
+            COPIED_BYTES_MAX >> 20
+        )));
+    }
+    Ok(())
 }
 
 fn check_patterns(nodes: &[Node]) -> Result<(), SchemaError> {

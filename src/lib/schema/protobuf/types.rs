@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use prost_reflect::prost::encoding::WireType;
-use prost_reflect::{FileDescriptor, Kind, MessageDescriptor, Syntax};
+use prost_reflect::{Cardinality, FileDescriptor, Kind, MessageDescriptor, Syntax};
 
 use super::print::type_name;
 use super::well_known::JsonForm;
@@ -105,66 +105,64 @@ impl Types {
     }
 }
 
+/// Converts a field or extension descriptor to a `Field` and its JSON name. It is a macro because
+/// the two descriptors have the same methods but share no public trait.
+macro_rules! convert_field {
+    ($field:ident, $name:expr, $positions:ident) => {{
+        let kind = $field.kind();
+        let is_map =
+            $field.is_map() && kind.as_message().is_some_and(|entry| entry.fields().len() == 2);
+        let shape = match $field.cardinality() {
+            _ if is_map => Shape::Map,
+            _ if $field.is_packed() => Shape::PackedList,
+            Cardinality::Repeated => Shape::List,
+            Cardinality::Required => Shape::Required,
+            Cardinality::Optional if $field.supports_presence() => Shape::Optional,
+            Cardinality::Optional => Shape::Implicit,
+        };
+        // The oneof of a proto3 `optional` field is synthetic.
+        let proto = $field.field_descriptor_proto();
+        let oneof = if proto.proto3_optional() { None } else { proto.oneof_index };
+        let wire_type = if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
+        let message = kind.as_message().map(|message| $positions[message.full_name()]);
+        let converted = Field {
+            name: $name.to_owned(),
+            number: $field.number(),
+            kind,
+            wire_type,
+            shape,
+            oneof,
+            requires_utf8: $field.parent_file().syntax() == Syntax::Proto3,
+            message,
+        };
+        (converted, $field.json_name().to_owned())
+    }};
+}
+
 impl MessageType {
     fn new(message: &MessageDescriptor, positions: &HashMap<String, usize>) -> MessageType {
-        // Fields and extensions have the same methods but share no public trait.
-        macro_rules! field {
-            ($field:ident, $name:expr) => {{
-                let shape = match $field.cardinality() {
-                    _ if $field.is_map()
-                        && $field
-                            .kind()
-                            .as_message()
-                            .is_some_and(|entry| entry.fields().len() == 2) =>
-                    {
-                        Shape::Map
-                    }
-                    _ if $field.is_packed() => Shape::PackedList,
-                    prost_reflect::Cardinality::Repeated => Shape::List,
-                    prost_reflect::Cardinality::Required => Shape::Required,
-                    prost_reflect::Cardinality::Optional if $field.supports_presence() => {
-                        Shape::Optional
-                    }
-                    prost_reflect::Cardinality::Optional => Shape::Implicit,
-                };
-                let kind = $field.kind();
-                let proto = $field.field_descriptor_proto();
-                let oneof = if proto.proto3_optional() { None } else { proto.oneof_index };
-                let wire_type =
-                    if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
-                let message = kind.as_message().map(|message| positions[message.full_name()]);
-                (
-                    Field {
-                        name: $name.to_owned(),
-                        number: $field.number(),
-                        kind,
-                        wire_type,
-                        shape,
-                        oneof,
-                        requires_utf8: $field.parent_file().syntax() == Syntax::Proto3,
-                        message,
-                    },
-                    $field.json_name().to_owned(),
-                )
-            }};
+        let mut fields: Vec<(Field, String)> = Vec::new();
+        for field in message.fields() {
+            fields.push(convert_field!(field, field.name(), positions));
         }
-
-        let mut fields: Vec<_> =
-            message.fields().map(|field| field!(field, field.name())).collect();
         if !message.is_map_entry() {
-            fields.extend(message.extensions().map(|field| field!(field, field.json_name())));
+            for extension in message.extensions() {
+                fields.push(convert_field!(extension, extension.json_name(), positions));
+            }
         }
         fields.order_by_key(|(field, _)| field.number);
         let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
 
+        // A field's name takes precedence over another field's JSON name.
+        let mut by_name: HashMap<String, usize> = json_names.into_iter().zip(0..).collect();
+        for (at, field) in fields.iter().enumerate() {
+            by_name.insert(field.name.clone(), at);
+        }
+
         MessageType {
             name: message.full_name().to_owned(),
             form: JsonForm::of(message, &fields),
-            by_name: json_names
-                .into_iter()
-                .zip(0..)
-                .chain(fields.iter().map(|field| field.name.clone()).zip(0..))
-                .collect(),
+            by_name,
             always_set: (0..fields.len())
                 .filter(|at| fields[*at].shape != Shape::Optional)
                 .collect(),
