@@ -31,7 +31,8 @@ use crate::wire::api::k47_offset_delete::{
     OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic,
 };
 use crate::wire::api::k69_consumer_group_describe::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseTopicPartition,
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+    ResponseMember as ConsumerGroupMember, ResponseTopicPartition,
 };
 use crate::wire::error::ErrorCode;
 
@@ -274,19 +275,6 @@ impl Admin {
         ids: &TopicIds,
         retention: Option<Duration>,
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
-        let id_of = |tp: &TopicPartition| ids.get(tp).copied().unwrap_or(TopicId::ZERO);
-        let mut topics: BTreeMap<(&str, TopicId), Vec<CommitPartition>> = BTreeMap::new();
-        for (tp, committed) in offsets {
-            topics
-                .entry((tp.topic.as_str(), id_of(tp)))
-                .or_default()
-                .push(commit_partition(tp.partition.get(), committed.clone()));
-        }
-        let topic = |((name, topic_id), partitions): ((&str, _), _)| CommitTopic {
-            name: name.to_owned(),
-            topic_id,
-            partitions,
-        };
         let request = OffsetCommitRequest {
             group_id: group.to_owned(),
             generation_id_or_member_epoch: membership.generation.unwrap_or(-1),
@@ -294,17 +282,9 @@ impl Admin {
             group_instance_id: membership.instance_id.clone(),
             retention_time_ms: retention
                 .map_or(-1, |retention| i64::try_from(retention.as_millis()).unwrap_or(i64::MAX)),
-            topics: topics.into_iter().map(topic).collect(),
+            topics: commit_topics(offsets, ids),
         };
 
-        let code = |r: &OffsetCommitResponse| {
-            let mut codes = r
-                .topics
-                .iter()
-                .flat_map(|topic| &topic.partitions)
-                .map(|partition| partition.error_code);
-            codes.find(|code| is_coordinator_error(ErrorCode::from(*code))).unwrap_or(0)
-        };
         let version_max = match retention {
             Some(_) => RETENTION_VERSION_MAX,
             None if offsets.iter().all(|(tp, _)| ids.contains_key(tp)) => i16::MAX,
@@ -318,29 +298,12 @@ impl Admin {
             .client
             .request(Target::Coordinator(&key), &request)
             .max_version(version_max)
-            .retry(code)
+            .retry(commit_coordinator_error)
             .retry_if(&precondition)
             .effect(Effect::Write)
             .send()
             .await?;
-
-        let mut results = BTreeMap::new();
-        for topic in &response.topics {
-            for partition in &topic.partitions {
-                results.insert(
-                    (topic.name.as_str(), topic.topic_id, partition.partition_index),
-                    partition.error_code,
-                );
-            }
-        }
-        let checked = |tp: &TopicPartition| {
-            let index = tp.partition.get();
-            let code = results
-                .get(&(tp.topic.as_str(), TopicId::ZERO, index))
-                .or_else(|| results.get(&("", id_of(tp), index)));
-            ClientError::check_item(|| format!("{key}, {tp}"), code.map(|code| (*code, None)))
-        };
-        Ok(offsets.iter().map(|(tp, _)| (tp.clone(), checked(tp))).collect())
+        Ok(commit_results(&key, &response, offsets, ids))
     }
 
     /// Returns the groups of all available coordinators, sorted by name, and an error for each
@@ -465,26 +428,8 @@ impl Admin {
             described.error_message.clone(),
         )?;
 
-        let partitions = |topics: Vec<ResponseTopicPartition>| -> Vec<TopicPartition> {
-            topics
-                .into_iter()
-                .flat_map(|t| {
-                    t.partitions.into_iter().filter_map(move |p| parse_partition(&t.topic_name, p))
-                })
-                .collect()
-        };
-        let member =
-            |m: crate::wire::api::k69_consumer_group_describe::ResponseMember| GroupMember {
-                id: m.member_id,
-                instance_id: m.instance_id,
-                client_id: m.client_id,
-                host: m.client_host,
-                topics: m.subscribed_topic_names,
-                pattern: m.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
-                assigned: partitions(m.assignment.topic_partitions),
-                target: Some(partitions(m.target_assignment.topic_partitions)),
-            };
-        let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();
+        let mut members: Vec<GroupMember> =
+            described.members.into_iter().map(consumer_group_member).collect();
         members.order_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
             group: described.group_id,
@@ -737,6 +682,27 @@ pub(super) fn subject(group: &str) -> String {
     format!("group '{group}'")
 }
 
+/// Groups offsets by topic. A topic that is not in `ids` gets the zero id.
+fn commit_topics(
+    offsets: &[(TopicPartition, CommittedOffset)],
+    ids: &TopicIds,
+) -> Vec<CommitTopic> {
+    let mut topics: BTreeMap<(&str, TopicId), Vec<CommitPartition>> = BTreeMap::new();
+    for (tp, committed) in offsets {
+        let topic_id = ids.get(tp).copied().unwrap_or(TopicId::ZERO);
+        let partition = commit_partition(tp.partition.get(), committed.clone());
+        topics.entry((tp.topic.as_str(), topic_id)).or_default().push(partition);
+    }
+    topics
+        .into_iter()
+        .map(|((name, topic_id), partitions)| CommitTopic {
+            name: name.to_owned(),
+            topic_id,
+            partitions,
+        })
+        .collect()
+}
+
 fn commit_partition(partition_index: i32, committed: CommittedOffset) -> CommitPartition {
     CommitPartition {
         partition_index,
@@ -744,6 +710,75 @@ fn commit_partition(partition_index: i32, committed: CommittedOffset) -> CommitP
         committed_leader_epoch: committed.epoch.map_or(-1, LeaderEpoch::get),
         committed_metadata: Some(committed.metadata),
     }
+}
+
+/// Returns the first coordinator error of any partition, or 0. OffsetCommit has no top-level error.
+fn commit_coordinator_error(response: &OffsetCommitResponse) -> i16 {
+    response
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .map(|partition| partition.error_code)
+        .find(|code| is_coordinator_error(ErrorCode::from(*code)))
+        .unwrap_or(0)
+}
+
+/// Returns the result of each of `offsets`, in their order.
+fn commit_results(
+    key: &CoordinatorKey,
+    response: &OffsetCommitResponse,
+    offsets: &[(TopicPartition, CommittedOffset)],
+    ids: &TopicIds,
+) -> ItemResults<TopicPartition, ()> {
+    let mut codes = BTreeMap::new();
+    for topic in &response.topics {
+        for partition in &topic.partitions {
+            codes.insert(
+                (topic.name.as_str(), topic.topic_id, partition.partition_index),
+                partition.error_code,
+            );
+        }
+    }
+
+    let mut results = Vec::with_capacity(offsets.len());
+    for (tp, _) in offsets {
+        // The response has either the topic's name or its id, depending on the version.
+        let index = tp.partition.get();
+        let by_name = (tp.topic.as_str(), TopicId::ZERO, index);
+        let by_id = ("", ids.get(tp).copied().unwrap_or(TopicId::ZERO), index);
+        let code = codes.get(&by_name).or_else(|| codes.get(&by_id));
+        let result =
+            ClientError::check_item(|| format!("{key}, {tp}"), code.map(|code| (*code, None)));
+        results.push((tp.clone(), result));
+    }
+    results
+}
+
+/// Converts a member of a KIP-848 group.
+fn consumer_group_member(member: ConsumerGroupMember) -> GroupMember {
+    GroupMember {
+        id: member.member_id,
+        instance_id: member.instance_id,
+        client_id: member.client_id,
+        host: member.client_host,
+        topics: member.subscribed_topic_names,
+        pattern: member.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
+        assigned: assigned_partitions(member.assignment.topic_partitions),
+        target: Some(assigned_partitions(member.target_assignment.topic_partitions)),
+    }
+}
+
+/// Flattens an assignment, and skips invalid names and indexes.
+fn assigned_partitions(topics: Vec<ResponseTopicPartition>) -> Vec<TopicPartition> {
+    let mut partitions = Vec::new();
+    for topic in topics {
+        for index in topic.partitions {
+            if let Some(tp) = parse_partition(&topic.topic_name, index) {
+                partitions.push(tp);
+            }
+        }
+    }
+    partitions
 }
 
 /// A group that only stores offsets has no protocol type.

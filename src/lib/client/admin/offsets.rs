@@ -65,60 +65,18 @@ impl Admin {
         requested: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
     ) -> Result<ItemResults<TopicPartition, ListedOffset>, ClientError> {
-        let build = |items: &[(TopicPartition, OffsetSpec)]| {
-            let topic = |(name, partitions): (String, Vec<(i32, OffsetSpec)>)| ListTopic {
-                name,
-                partitions: partitions
-                    .into_iter()
-                    .map(|(partition_index, spec)| ListPartition {
-                        partition_index,
-                        current_leader_epoch: -1,
-                        timestamp: spec.wire(),
-                    })
-                    .collect(),
-            };
-            ListOffsetsRequest {
-                replica_id: -1,
-                isolation_level: isolation.wire(),
-                topics: by_topic(items).into_iter().map(topic).collect(),
-                timeout_ms: self.timeout_ms(),
-            }
+        let build = |items: &[(TopicPartition, OffsetSpec)]| ListOffsetsRequest {
+            replica_id: -1,
+            isolation_level: isolation.wire(),
+            topics: list_topics(items),
+            timeout_ms: self.timeout_ms(),
         };
-
         let bounds: BTreeSet<&TopicPartition> = requested
             .iter()
             .filter(|(_, spec)| matches!(spec, OffsetSpec::Earliest | OffsetSpec::Latest))
             .map(|(tp, _)| tp)
             .collect();
-        let parse = |response: ListOffsetsResponse| {
-            let mut answers = Vec::new();
-            for topic in response.topics {
-                for partition in topic.partitions {
-                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
-                        continue;
-                    };
-                    let listed = ListedOffset {
-                        offset: Offset::new(partition.offset),
-                        timestamp: Some(partition.timestamp).filter(|ms| *ms >= 0).map(WallMs),
-                        epoch: LeaderEpoch::new(partition.leader_epoch),
-                    };
-                    // Every log has a start and an end. Treating a missing one as 0 would make the
-                    // log look empty.
-                    let is_missing = partition.error_code == 0
-                        && listed.offset.is_none()
-                        && bounds.contains(&tp);
-                    let code = if is_missing {
-                        ErrorCode::OffsetNotAvailable.code()
-                    } else {
-                        partition.error_code
-                    };
-                    let checked =
-                        ClientError::check(|| tp.to_string(), code, None).map(|()| listed);
-                    answers.push((tp, checked));
-                }
-            }
-            answers
-        };
+        let parse = |response: ListOffsetsResponse| listed_offsets(response, &bounds);
 
         let mut results = self
             .client
@@ -312,6 +270,52 @@ impl Admin {
 
         self.client.send_to_leaders(requested, Effect::Read, self.timeout, build, parse).await
     }
+}
+
+/// Groups lookups by topic for a ListOffsets request.
+fn list_topics(items: &[(TopicPartition, OffsetSpec)]) -> Vec<ListTopic> {
+    let mut topics = Vec::new();
+    for (name, specs) in by_topic(items) {
+        let partitions = specs.into_iter().map(|(partition_index, spec)| ListPartition {
+            partition_index,
+            current_leader_epoch: -1,
+            timestamp: spec.wire(),
+        });
+        topics.push(ListTopic { name, partitions: partitions.collect() });
+    }
+    topics
+}
+
+/// Splits a response by partition. `bounds` has the partitions whose start or end was requested.
+fn listed_offsets(
+    response: ListOffsetsResponse,
+    bounds: &BTreeSet<&TopicPartition>,
+) -> ItemResults<TopicPartition, ListedOffset> {
+    let mut results = Vec::new();
+    for topic in response.topics {
+        for partition in topic.partitions {
+            let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
+                continue;
+            };
+            let listed = ListedOffset {
+                offset: Offset::new(partition.offset),
+                timestamp: Some(partition.timestamp).filter(|ms| *ms >= 0).map(WallMs),
+                epoch: LeaderEpoch::new(partition.leader_epoch),
+            };
+            // Every log has a start and an end. Treating a missing one as 0 would make the log look
+            // empty.
+            let is_missing =
+                partition.error_code == 0 && listed.offset.is_none() && bounds.contains(&tp);
+            let code = if is_missing {
+                ErrorCode::OffsetNotAvailable.code()
+            } else {
+                partition.error_code
+            };
+            let result = ClientError::check(|| tp.to_string(), code, None).map(|()| listed);
+            results.push((tp, result));
+        }
+    }
+    results
 }
 
 #[cfg(test)]

@@ -13,11 +13,11 @@ use futures_util::FutureExt as _;
 use super::epochs::EpochHistory;
 use super::fetch_session::{FetchParams, FetchSession, SessionRequest};
 use super::fetched::{AbortedRange, PartitionOffsets};
-use super::preferred_replica::{FOLLOWER_TIMEOUT, PreferredReplicas};
+use super::preferred_replica::PreferredReplicas;
 use super::rate_limit::{ROUND_MIN, RateLimiter};
 use super::resolve::{Resolutions, ResolvedOffset, before_now, resolve};
-use super::state::{PartitionState, Shared};
-use super::{Event, Fetched, Position, millis};
+use super::state::{Shared, State};
+use super::{Fetched, Position, millis};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
 use crate::client::{
@@ -28,7 +28,9 @@ use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
     Uuid, limits,
 };
-use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition};
+use crate::wire::api::k01_fetch::{
+    FetchRequest, FetchResponse, ResponseCurrentLeader, ResponsePartition,
+};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, split_batches};
 
@@ -37,9 +39,6 @@ use crate::wire::records::{BatchView, split_batches};
 const STALE_LEADER_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a partition waits for a topic that is missing from the metadata.
 const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Caps the retry timeout while no broker is reachable.
-const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long fetches to other brokers avoid waiting while a leader's first response, which names the
 /// preferred replicas, is outstanding.
@@ -93,6 +92,17 @@ struct FetchMode {
     is_full: bool,
     /// Whether a fetch may wait at the broker.
     may_wait: bool,
+}
+
+/// The batches of a partition's response, up to the first corrupt one.
+struct ValidBatches {
+    bytes_len: usize,
+    /// The next fetch offset.
+    next: Offset,
+    /// The leader epoch of the last fetched record.
+    last_epoch: Option<LeaderEpoch>,
+    /// Why the batch after them is corrupt, if there is one.
+    corruption: Option<String>,
 }
 
 enum TaskResult {
@@ -225,154 +235,6 @@ impl Fetcher {
             self.tasks.spawn(task.boxed());
         }
         wake_at
-    }
-
-    /// Returns the fetchable partitions, sorted, for each broker that has no fetch in flight. Also
-    /// fails partitions that have timed out, and restarts those of recreated topics.
-    fn plan_fetches(
-        &mut self,
-        now: Instant,
-        wake_at: &mut Instant,
-    ) -> (BTreeMap<BrokerId, Fetches>, FetchMode) {
-        let cluster = self.client.cluster();
-        let mut by_broker: BTreeMap<BrokerId, Fetches> = BTreeMap::new();
-        let mut failed_partitions = Vec::new();
-        let mut recreated = BTreeSet::new();
-        let mut state = self.shared.state();
-        let is_full = self.shared.is_full(&state);
-        let merge_fetch_bytes = state.merge_fetch_bytes;
-        let response_timeout = self.shared.config.fetch_wait_max + FOLLOWER_TIMEOUT;
-        let may_wait = merge_fetch_bytes.is_none()
-            || !state.partitions.values().any(|assigned| assigned.is_end_stale);
-
-        // Empty responses for other partitions, including those still in flight, must not delay a
-        // resumed partition.
-        if std::mem::take(&mut state.has_resumed) {
-            for node in self.brokers.values_mut().filter(|node| node.failures == 0) {
-                node.backoff_until = None;
-                node.limiter = RateLimiter::default();
-            }
-        }
-
-        let unreachable = state.unreachable.clone();
-        let is_assigned_by_id = state.is_assigned_by_id;
-        let retry_timeout = state.retry_timeout.map(|limit| {
-            if state.unreachable.is_some() { limit.min(UNREACHABLE_TIMEOUT) } else { limit }
-        });
-        for (tp, assigned) in &mut state.partitions {
-            // Time during which the partition would not be fetched does not count towards the retry
-            // timeout.
-            if is_full || assigned.paused || assigned.failed {
-                assigned.fetch_failure = None;
-            }
-            let is_expired = |(since, _): &(Instant, _)| {
-                retry_timeout.is_some_and(|limit| now.duration_since(*since) >= limit)
-            };
-            if let Some((_, cause)) = assigned.fetch_failure.take_if(|failure| is_expired(failure))
-            {
-                let error = unreachable
-                    .as_ref()
-                    .map_or(cause, |tried| ClientError::NoBroker { tried: tried.clone() });
-                failed_partitions.push((tp.clone(), assigned.token, error));
-                continue;
-            }
-
-            if let Some(at) = assigned.backoff_until.filter(|at| now < *at) {
-                *wake_at = (*wake_at).min(at);
-                continue;
-            }
-            if assigned.paused || assigned.failed || assigned.pending_seek.is_some() {
-                continue;
-            }
-            let Some(offset) = assigned.fetch_offset else { continue };
-            if assigned.range_end.is_some_and(|end| offset >= end) {
-                continue;
-            }
-
-            let topic = cluster.topics.get(&tp.topic);
-            let Some(partition) = topic.and_then(|topic| topic.partition(tp.partition)) else {
-                self.needs_refresh = true;
-                let missing_since = *assigned.missing_since.get_or_insert(now);
-                if now.duration_since(missing_since) >= MISSING_TOPIC_TIMEOUT {
-                    let error = missing_error(tp, topic.map(|topic| topic.partitions.len()));
-                    failed_partitions.push((tp.clone(), assigned.token, error));
-                }
-                continue;
-            };
-            assigned.missing_since = None;
-
-            let id = topic.and_then(|topic| topic.id);
-            if is_assigned_by_id && id.is_some_and(|id| assigned.has_other_topic_id(id)) {
-                // Either the group is about to revoke the partition, or the metadata is stale.
-                self.needs_refresh = true;
-                continue;
-            }
-            if let Some(id) = id {
-                let is_recreated = assigned.observe_topic_id(id);
-                if is_recreated {
-                    recreated.insert(tp.clone());
-                    continue;
-                }
-            }
-
-            let leader = partition.leader.filter(|leader| cluster.brokers.contains_key(leader));
-            if leader.is_none() {
-                assigned.record_failure(ClientError::NoLeader { tp: tp.clone() });
-                self.needs_refresh = true;
-            }
-            let in_flight_since =
-                |follower| self.brokers.get(&follower).and_then(|node| node.in_flight_since);
-            let is_available = |follower| {
-                cluster.brokers.contains_key(&follower)
-                    && in_flight_since(follower).is_none_or(|at| now < at + response_timeout)
-            };
-            let follower = self.replicas.follower(tp, partition, is_available, now);
-            let Some(broker) = leader.map(|leader| follower.unwrap_or(leader)) else { continue };
-            if self.brokers.get(&broker).is_some_and(|node| node.in_flight_since.is_some()) {
-                continue;
-            }
-
-            // A broker exceeds the partition limit for only one partition per fetch, so each larger
-            // batch would need its own fetch.
-            let batch_bytes =
-                self.brokers.get(&broker).map_or(0, |node| node.batch_bytes).next_power_of_two();
-            let merge_limit =
-                merge_fetch_bytes.and_then(|bytes| i32::try_from(bytes.max(batch_bytes)).ok());
-            let params = FetchParams {
-                topic_id: id.unwrap_or(Uuid::ZERO),
-                offset,
-                leader_epoch: partition.epoch,
-                last_epoch: assigned.last_epoch,
-                bytes_max: self
-                    .shared
-                    .config
-                    .partition_bytes_max
-                    .min(merge_limit.unwrap_or(i32::MAX)),
-            };
-            let fetch = PartitionFetch {
-                token: assigned.token,
-                params,
-                is_first_since_pause: assigned.is_end_stale,
-                is_follower: follower.is_some(),
-            };
-            by_broker.entry(broker).or_default().push((tp.clone(), fetch));
-        }
-
-        // The old position is meaningless in a recreated topic, all of whose records are new.
-        if !recreated.is_empty() {
-            for tp in &recreated {
-                state.add(tp, Position::Earliest);
-            }
-            state.discard_stale();
-            state.emit(Event::Remade(recreated));
-            self.shared.wake_fetcher.notify_one();
-            self.shared.wake_caller.notify_one();
-        }
-        drop(state);
-        for (tp, token, error) in failed_partitions {
-            self.shared.fail_partition(&tp, token, error);
-        }
-        (by_broker, FetchMode { is_full, may_wait })
     }
 
     fn refresh(&mut self) {
@@ -564,11 +426,7 @@ impl Fetcher {
         fetches: &[(TopicPartition, PartitionFetch)],
         response: FetchResponse,
     ) {
-        let firsts = fetches
-            .chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id)
-            .filter_map(<[_]>::first);
-        let names: BTreeMap<Uuid, TopicName> =
-            firsts.map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone())).collect_map();
+        let names = topic_names(fetches);
         let endpoints: Vec<(i32, String)> = response
             .node_endpoints
             .iter()
@@ -606,22 +464,11 @@ impl Fetcher {
             }
         }
 
-        // An incremental response omits unchanged partitions.
         let mut state = self.shared.state();
-        // Errors are never omitted, so these partitions are readable, even if the metadata had no
-        // leader in between.
-        for (at, (tp, fetch)) in fetches.iter().enumerate() {
-            if response.session_id != 0 && !included.contains(&at) {
-                state.on_fetch_result(tp, fetch.token, Ok(()));
-            }
+        if response.session_id != 0 {
+            record_omitted(&mut state, fetches, &included);
         }
-        for (tp, _) in fetches.iter().filter(|(_, fetch)| fetch.is_first_since_pause) {
-            if let Some(assigned) = state.partitions.get_mut(tp) {
-                assigned.is_end_stale = assigned.paused;
-            }
-            state.has_resume_response = state.merge_fetch_bytes.is_some();
-            self.shared.wake_caller.notify_one();
-        }
+        self.record_resumed(&mut state, fetches);
         drop(state);
 
         let node = self.brokers.entry(broker).or_default();
@@ -632,6 +479,18 @@ impl Fetcher {
         // A response that the broker delayed for `fetch.max.wait.ms` never counts as fast.
         node.backoff_until =
             node.limiter.next(Instant::now(), ROUND_MIN.min(self.shared.config.fetch_wait_max / 2));
+    }
+
+    /// Records that the partitions that were fetched for the first time since a pause have a
+    /// current end offset, unless they are paused again.
+    fn record_resumed(&self, state: &mut State, fetches: &[(TopicPartition, PartitionFetch)]) {
+        for (tp, _) in fetches.iter().filter(|(_, fetch)| fetch.is_first_since_pause) {
+            if let Some(assigned) = state.partitions.get_mut(tp) {
+                assigned.is_end_stale = assigned.paused;
+            }
+            state.has_resume_response = state.merge_fetch_bytes.is_some();
+            self.shared.wake_caller.notify_one();
+        }
     }
 
     /// Returns whether the partition had new records.
@@ -648,32 +507,10 @@ impl Fetcher {
             return false;
         }
 
-        let rejection = || ClientError::broker(tp.to_string(), code, None);
-        let result = match code {
-            ErrorCode::None => Ok(()),
-            ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => {
-                Err(ClientError::NoLeader { tp: tp.clone() })
-            }
-            _ => Err(rejection()),
-        };
-
-        let mut state = self.shared.state();
-        // After a leader change, both leaders may have a fetch for the same offset. The first
-        // response wins.
-        let is_current = |assigned: &PartitionState| {
-            assigned.token == fetch.token
-                && assigned.pending_seek.is_none()
-                && assigned.fetch_offset == Some(fetch.params.offset)
-        };
-        let Some(assigned) = state.partitions.get_mut(&tp) else { return false };
-        let end = partition_offsets(&response).end(self.shared.config.isolation);
-        // A follower's end offset can lag behind one that was reported earlier.
-        assigned.end = if fetch.is_follower { end.max(assigned.end) } else { end.or(assigned.end) };
-        if !is_current(assigned) {
+        let is_current = self.record_response(&tp, fetch, &response);
+        if !is_current {
             return false;
         }
-        state.on_fetch_result(&tp, fetch.token, result);
-        drop(state);
 
         match code {
             ErrorCode::None if response.diverging_epoch.epoch >= 0 => {
@@ -685,18 +522,9 @@ impl Fetcher {
                 }
                 return self.on_records(&tp, fetch, response);
             }
-            // The cause may be a corrupt epoch, which no checksum covers. Retry with the offset
-            // alone.
+            // The cause may be a corrupt epoch, which no checksum covers.
             ErrorCode::OffsetOutOfRange if fetch.params.last_epoch.is_some() => {
-                // The broker may also be a former leader that has not noticed yet, so wait for new
-                // metadata first.
-                let may_be_stale = fetch.params.leader_epoch < fetch.params.last_epoch;
-                self.needs_refresh |= may_be_stale;
-                let backoff_until = may_be_stale.then(|| Instant::now() + STALE_LEADER_BACKOFF);
-                if let Some(assigned) = self.shared.state().partitions.get_mut(&tp) {
-                    assigned.last_epoch = None;
-                    assigned.backoff_until = backoff_until;
-                }
+                self.retry_without_epoch(&tp, fetch)
             }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, fetch),
             // For a producer, this code means corruption in transit. For a fetch, the log itself is
@@ -704,31 +532,84 @@ impl Fetcher {
             ErrorCode::CorruptMessage => {
                 let offset = fetch.params.offset.get();
                 let reason = "they are damaged in the broker's log".to_owned();
-                self.shared.fail_partition(
-                    &tp,
-                    fetch.token,
-                    ClientError::CorruptRecords { tp: tp.clone(), offset, reason },
-                );
+                let error = ClientError::CorruptRecords { tp: tp.clone(), offset, reason };
+                self.shared.fail_partition(&tp, fetch.token, error);
             }
             _ if is_transient(code) => {
-                let leader = &response.current_leader;
-                let is_updated = self.client.update_leader(
-                    &tp,
-                    leader.leader_id,
-                    leader.leader_epoch,
-                    endpoints,
-                );
-                if !is_updated {
-                    self.needs_refresh = true;
-                }
-                let wait = self.client.config().retry_delay();
-                if let Some(assigned) = self.shared.state().current(&tp, fetch.token) {
-                    assigned.backoff_until = Some(Instant::now() + wait);
-                }
+                self.on_transient_error(&tp, fetch, &response.current_leader, endpoints)
             }
-            _ => self.shared.fail_partition(&tp, fetch.token, rejection()),
+            _ => {
+                let error = ClientError::broker(tp.to_string(), code, None);
+                self.shared.fail_partition(&tp, fetch.token, error);
+            }
         }
         false
+    }
+
+    /// Records the partition's end offset, and whether it was readable. Returns `false`, and
+    /// records only the end offset, if the position has changed since the fetch.
+    fn record_response(
+        &self,
+        tp: &TopicPartition,
+        fetch: PartitionFetch,
+        response: &ResponsePartition,
+    ) -> bool {
+        let result = match ErrorCode::from(response.error_code) {
+            ErrorCode::None => Ok(()),
+            ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => {
+                Err(ClientError::NoLeader { tp: tp.clone() })
+            }
+            code => Err(ClientError::broker(tp.to_string(), code, None)),
+        };
+
+        let mut state = self.shared.state();
+        let Some(assigned) = state.partitions.get_mut(tp) else { return false };
+        let end = partition_offsets(response).end(self.shared.config.isolation);
+        // A follower's end offset can lag behind one that was reported earlier.
+        assigned.end = if fetch.is_follower { end.max(assigned.end) } else { end.or(assigned.end) };
+
+        // After a leader change, both leaders may have a fetch for the same offset. The first
+        // response wins.
+        let is_current = assigned.token == fetch.token
+            && assigned.pending_seek.is_none()
+            && assigned.fetch_offset == Some(fetch.params.offset);
+        if is_current {
+            state.on_fetch_result(tp, fetch.token, result);
+        }
+        is_current
+    }
+
+    /// Makes the partition's next fetch send the offset alone.
+    fn retry_without_epoch(&mut self, tp: &TopicPartition, fetch: PartitionFetch) {
+        let mut backoff_until = None;
+        // The broker may be a former leader that has not noticed yet, so wait for new metadata.
+        if fetch.params.leader_epoch < fetch.params.last_epoch {
+            self.needs_refresh = true;
+            backoff_until = Some(Instant::now() + STALE_LEADER_BACKOFF);
+        }
+        if let Some(assigned) = self.shared.state().partitions.get_mut(tp) {
+            assigned.last_epoch = None;
+            assigned.backoff_until = backoff_until;
+        }
+    }
+
+    /// Adopts the leader that the response names (KIP-951) or requests new metadata, and backs off.
+    fn on_transient_error(
+        &mut self,
+        tp: &TopicPartition,
+        fetch: PartitionFetch,
+        leader: &ResponseCurrentLeader,
+        endpoints: &[(i32, String)],
+    ) {
+        let is_updated =
+            self.client.update_leader(tp, leader.leader_id, leader.leader_epoch, endpoints);
+        if !is_updated {
+            self.needs_refresh = true;
+        }
+        let wait = self.client.config().retry_delay();
+        if let Some(assigned) = self.shared.state().current(tp, fetch.token) {
+            assigned.backoff_until = Some(Instant::now() + wait);
+        }
     }
 
     /// Validates and queues the batches. Returns whether any of them advanced the fetch offset.
@@ -739,41 +620,8 @@ impl Fetcher {
         response: ResponsePartition,
     ) -> bool {
         let mut records = response.records.bytes().cloned().unwrap_or_default();
-        let mut next = fetch.params.offset;
-        let mut epoch = fetch.params.last_epoch;
-        let mut valid_len = 0;
-        let mut valid_end = Offset::ZERO;
-        let mut corruption = None;
-        for batch in split_batches(&records) {
-            // No checksum covers the base offset. A wrong one would repeat or skip records.
-            let validate = |batch: &BatchView<'_>| {
-                let base = batch.header().base_offset;
-                // The high watermark may have been read before the newest batch was.
-                let is_beyond =
-                    next.get() < response.high_watermark && base > response.high_watermark;
-                if base < valid_end.get() || is_beyond {
-                    Err(format!("a batch has unexpected base offset {base}"))
-                } else {
-                    self.validated_end(batch)
-                }
-            };
-            match batch
-                .map_err(|error| error.to_string())
-                .and_then(|batch| Ok((validate(&batch)?, batch)))
-            {
-                Ok((end, batch)) => {
-                    next = next.max(end);
-                    valid_end = end;
-                    epoch = LeaderEpoch::new(batch.header().leader_epoch).or(epoch);
-                    valid_len += batch.bytes().len();
-                }
-                Err(reason) => {
-                    corruption = Some(reason);
-                    break;
-                }
-            }
-        }
-
+        let ValidBatches { bytes_len, next, last_epoch, corruption } =
+            self.validate_batches(&records, fetch.params, response.high_watermark);
         if let Some(reason) = corruption {
             if fetch.is_follower {
                 self.replicas.fall_back(tp, Instant::now());
@@ -784,7 +632,7 @@ impl Fetcher {
             }
             // The batches before the corruption are valid. The next fetch starts at the corrupt
             // batch, and fails unless the corruption happened in transit.
-            records.truncate(valid_len);
+            records.truncate(bytes_len);
         }
         if next == fetch.params.offset {
             return false;
@@ -801,7 +649,7 @@ impl Fetcher {
         let includes_control = state.includes_control;
         let Some(assigned) = state.current(tp, fetch.token) else { return false };
         assigned.fetch_offset = Some(next);
-        assigned.last_epoch = epoch;
+        assigned.last_epoch = last_epoch;
         let fetched = Fetched {
             tp: tp.clone(),
             records,
@@ -816,6 +664,47 @@ impl Fetcher {
         drop(state);
         self.shared.wake_caller.notify_one();
         true
+    }
+
+    /// Validates the batches in `records`, and stops at the first corrupt one.
+    fn validate_batches(
+        &self,
+        records: &[u8],
+        params: FetchParams,
+        high_watermark: i64,
+    ) -> ValidBatches {
+        let mut valid = ValidBatches {
+            bytes_len: 0,
+            next: params.offset,
+            last_epoch: params.last_epoch,
+            corruption: None,
+        };
+        let mut previous_end = Offset::ZERO;
+        for batch in split_batches(records) {
+            let batch = match batch {
+                Ok(batch) => batch,
+                Err(error) => return ValidBatches { corruption: Some(error.to_string()), ..valid },
+            };
+
+            // No checksum covers the base offset. A wrong one would repeat or skip records.
+            let base = batch.header().base_offset;
+            // The high watermark may have been read before the newest batch was.
+            let is_beyond = valid.next.get() < high_watermark && base > high_watermark;
+            if base < previous_end.get() || is_beyond {
+                let reason = format!("a batch has unexpected base offset {base}");
+                return ValidBatches { corruption: Some(reason), ..valid };
+            }
+            let end = match self.validated_end(&batch) {
+                Ok(end) => end,
+                Err(reason) => return ValidBatches { corruption: Some(reason), ..valid },
+            };
+
+            previous_end = end;
+            valid.bytes_len += batch.bytes().len();
+            valid.next = valid.next.max(end);
+            valid.last_epoch = LeaderEpoch::new(batch.header().leader_epoch).or(valid.last_epoch);
+        }
+        valid
     }
 
     /// Validates a batch and returns its end offset.
@@ -900,14 +789,29 @@ async fn send_fetch(
     connection.receive(pending.timeout(timeout)).await
 }
 
-/// Returns the error for a partition that is not in the metadata. `partitions_count` is `None` if
-/// its whole topic is missing.
-fn missing_error(tp: &TopicPartition, partitions_count: Option<usize>) -> ClientError {
-    match partitions_count {
-        Some(partitions_count) => {
-            ClientError::UnknownPartition { tp: tp.clone(), partitions_count }
+/// Maps topic ids to names, because a response to a fetch by id has no names.
+fn topic_names(fetches: &[(TopicPartition, PartitionFetch)]) -> BTreeMap<Uuid, TopicName> {
+    fetches
+        .chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id)
+        .filter_map(<[_]>::first)
+        .map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone()))
+        .collect_map()
+}
+
+/// Records a success for each partition that an incremental response omitted as unchanged.
+/// `included` has the indexes of the others.
+///
+/// Errors are never omitted, so these partitions are readable, even if the metadata had no leader
+/// in between.
+fn record_omitted(
+    state: &mut State,
+    fetches: &[(TopicPartition, PartitionFetch)],
+    included: &BTreeSet<usize>,
+) {
+    for (at, (tp, fetch)) in fetches.iter().enumerate() {
+        if !included.contains(&at) {
+            state.on_fetch_result(tp, fetch.token, Ok(()));
         }
-        None => ClientError::UnknownTopic { topic: tp.topic.clone() },
     }
 }
 
@@ -950,5 +854,6 @@ fn is_transient(code: ErrorCode) -> bool {
     is_retriable(code) || code == ErrorCode::UnknownServerError
 }
 
+mod planner;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::Position;
 use super::state::Shared;
-use crate::client::{Admin, Client, ClientError, Isolation, OffsetReset, OffsetSpec};
+use crate::client::{
+    Admin, Client, ClientError, CommittedOffset, Isolation, OffsetReset, OffsetSpec,
+};
 use crate::host;
 use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicPartition, WallMs};
 
@@ -25,50 +27,30 @@ pub(super) async fn resolve(
     timeout: Duration,
     seeks: Vec<(TopicPartition, u64, Position)>,
 ) -> Resolutions {
-    let mut resolved = Resolutions::new();
-    let mut committed = BTreeMap::new();
-    let from_group: Vec<TopicPartition> = seeks
-        .iter()
-        .filter(|(_, _, position)| *position == Position::Committed)
-        .map(|(tp, ..)| tp.clone())
-        .collect();
-    if let Some(group) = &shared.config.group_id
-        && !from_group.is_empty()
-    {
-        match client.stable_offsets(group, &from_group).await {
-            Ok(offsets) => committed = offsets,
-            Err(error) => {
-                return seeks
-                    .into_iter()
-                    .map(|(tp, token, _)| (tp, token, Err(error.duplicate())))
-                    .collect();
-            }
+    let committed = committed_offsets(client, shared, &seeks).await;
+    let mut committed = match committed {
+        Ok(offsets) => offsets,
+        Err(error) => {
+            return seeks
+                .into_iter()
+                .map(|(tp, token, _)| (tp, token, Err(error.duplicate())))
+                .collect();
         }
-    }
+    };
 
+    let mut resolved = Resolutions::new();
     let mut tokens = BTreeMap::new();
     let mut request = Vec::new();
     for (tp, token, position) in seeks {
-        let spec = match (position, shared.config.offset_reset) {
-            (Position::At(_) | Position::AfterEpoch(..), _) => {
-                unreachable!("an offset needs no resolving")
-            }
-            (Position::Committed, reset) => match (committed.remove(&tp), reset) {
-                (Some(committed), _) => {
-                    resolved.push((tp, token, Ok((committed.offset, committed.epoch))));
-                    continue;
-                }
-                (None, OffsetReset::Earliest) => OffsetSpec::Earliest,
-                (None, OffsetReset::Latest) => OffsetSpec::Latest,
-                (None, OffsetReset::ByDuration(age)) => OffsetSpec::AtTime(before_now(age)),
-                (None, OffsetReset::None) => {
-                    resolved.push((tp.clone(), token, Err(ClientError::NoOffset { tp })));
-                    continue;
-                }
-            },
-            (Position::Earliest, _) => OffsetSpec::Earliest,
-            (Position::Latest, _) => OffsetSpec::Latest,
-            (Position::AtTime(time), _) => OffsetSpec::AtTime(time),
+        if position == Position::Committed
+            && let Some(commit) = committed.remove(&tp)
+        {
+            resolved.push((tp, token, Ok((commit.offset, commit.epoch))));
+            continue;
+        }
+        let Some(spec) = offset_spec(position, shared.config.offset_reset) else {
+            resolved.push((tp.clone(), token, Err(ClientError::NoOffset { tp })));
+            continue;
         };
         tokens.insert(tp.clone(), token);
         request.push((tp, spec));
@@ -85,6 +67,40 @@ pub(super) async fn resolve(
         }
     }
     resolved
+}
+
+/// Fetches the group's offsets for the partitions that seek to [`Position::Committed`].
+async fn committed_offsets(
+    client: &Client,
+    shared: &Shared,
+    seeks: &[(TopicPartition, u64, Position)],
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+    let partitions: Vec<TopicPartition> = seeks
+        .iter()
+        .filter(|(_, _, position)| *position == Position::Committed)
+        .map(|(tp, ..)| tp.clone())
+        .collect();
+    match &shared.config.group_id {
+        Some(group) if !partitions.is_empty() => client.stable_offsets(group, &partitions).await,
+        Some(_) | None => Ok(BTreeMap::new()),
+    }
+}
+
+/// Returns the lookup for a position that no committed offset has resolved, or `None` if
+/// `auto.offset.reset` allows none.
+fn offset_spec(position: Position, reset: OffsetReset) -> Option<OffsetSpec> {
+    match position {
+        Position::At(_) | Position::AfterEpoch(..) => unreachable!("an offset needs no resolving"),
+        Position::Earliest => Some(OffsetSpec::Earliest),
+        Position::Latest => Some(OffsetSpec::Latest),
+        Position::AtTime(time) => Some(OffsetSpec::AtTime(time)),
+        Position::Committed => match reset {
+            OffsetReset::Earliest => Some(OffsetSpec::Earliest),
+            OffsetReset::Latest => Some(OffsetSpec::Latest),
+            OffsetReset::ByDuration(age) => Some(OffsetSpec::AtTime(before_now(age))),
+            OffsetReset::None => None,
+        },
+    }
 }
 
 /// Looks up offsets by time, falling back to the log end if no record is new enough.

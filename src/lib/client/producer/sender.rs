@@ -142,6 +142,36 @@ impl BrokerState {
     }
 }
 
+/// What one call of [`Sender::dispatch`] collects from the partitions that it visits.
+struct Round {
+    now: Instant,
+    /// Whether a flush is in progress, so that no batch lingers.
+    forced: bool,
+    in_flight_max: usize,
+    wake_at: Instant,
+    ready: BTreeMap<BrokerId, ReadyBatches>,
+    /// The partitions that must be added to the transaction.
+    to_add: BTreeSet<TopicPartition>,
+    /// The cause for the first stalled partition.
+    stall_cause: Option<ClientError>,
+}
+
+/// The batches that a round sends to one broker.
+#[derive(Default)]
+struct ReadyBatches {
+    bytes_len: usize,
+    batches: Vec<(TopicPartition, Batch)>,
+}
+
+impl Round {
+    /// Returns whether a broker with `in_flight` requests can take another batch. The requests that
+    /// this round has already filled count too.
+    fn has_capacity(&self, broker: BrokerId, in_flight: usize) -> bool {
+        let filled = self.ready.get(&broker).map_or(0, |ready| ready.bytes_len / REQUEST_BYTES);
+        in_flight + filled < self.in_flight_max
+    }
+}
+
 /// The result of a Produce request. With `acks=0`, a successful one has no response.
 pub(super) struct ProduceResult {
     result: Result<Option<ProduceResponse>, ClientError>,
@@ -331,91 +361,33 @@ impl Sender {
             self.send_requested = Some(Instant::now());
         }
 
-        let mut wake_at = now + Duration::from_secs(1);
-        let mut ready: BTreeMap<BrokerId, (usize, Vec<(TopicPartition, Batch)>)> = BTreeMap::new();
-        let mut to_add = BTreeSet::new();
-        let mut stall_cause = None;
-        let in_flight_max = self.in_flight_max();
+        let mut round = Round {
+            now,
+            forced,
+            in_flight_max: self.in_flight_max(),
+            wake_at: now + Duration::from_secs(1),
+            ready: BTreeMap::new(),
+            to_add: BTreeSet::new(),
+            stall_cause: None,
+        };
         self.is_urgent |= forced;
-        let resumes = !self.should_scan(now);
-        let mut scan = if resumes { Vec::new() } else { self.start_scan(now) }.into_iter();
-        loop {
-            let has_capacity = |broker, in_flight| {
-                in_flight + ready.get(&broker).map_or(0, |(len, _)| len / REQUEST_BYTES)
-                    < in_flight_max
-            };
-            let mut next_tp = scan.next();
-            if next_tp.is_none() {
-                next_tp = self.take_deferred(has_capacity);
-            }
-            let Some(tp) = next_tp else { break };
-
-            self.expire(&tp, now);
-            // Race: the partition is empty here, and then the caller ends its transaction, begins
-            // the next and pushes a record. That batch was not admitted and would be sent with the
-            // old epoch, so it must wait for the next round.
-            let has_batches = self.partitions.get(&tp).is_some_and(PartitionSendState::has_batches);
-            if has_batches {
-                let is_admitted = self.admit(&tp, &mut to_add);
-                if !is_admitted {
-                    continue;
-                }
-            }
-
-            let Some(leader) = self.leader_of(&tp, now) else {
-                stall_cause = stall_cause.or_else(|| self.stall_cause(&tp, None, now));
-                if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) {
-                    self.active.remove(&tp);
-                    continue;
-                }
-                self.needs_refresh = true;
-                wake_at = wake_at.min(now + self.client.config().retry_delay());
-                continue;
-            };
-            let Some(in_flight) = self.ensure_connected(leader) else {
-                stall_cause = stall_cause.or_else(|| self.stall_cause(&tp, Some(leader), now));
-                continue;
-            };
-            if !has_capacity(leader, in_flight) {
-                self.brokers.entry(leader).or_default().deferred.push_back(tp);
-                continue;
-            }
-
-            let next = if has_batches {
-                self.next_batch(&tp, leader, now, forced)
-            } else if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) {
-                Next::Nothing
-            } else {
-                Next::Later
-            };
-            if matches!(next, Next::Send(_) | Next::Later) && !self.is_urgent {
-                self.is_urgent = self
-                    .partitions
-                    .get(&tp)
-                    .is_some_and(|send_state| send_state.queue.has_full_batch());
-            }
-            match next {
-                Next::Send(batch) => {
-                    let (bytes_len, batches) = ready.entry(leader).or_default();
-                    *bytes_len += batch.bytes.len();
-                    batches.push((tp, batch));
-                }
-                Next::At(at) => wake_at = wake_at.min(at),
-                Next::Later if matches!(self.identity, IdentityState::Requested) => {
-                    stall_cause = stall_cause.or_else(|| self.stall_cause(&tp, Some(leader), now));
-                }
-                Next::Later => (),
-                Next::Nothing => {
-                    self.active.remove(&tp);
-                }
+        let is_full_scan = self.should_scan(now);
+        if is_full_scan {
+            for tp in self.start_scan(now) {
+                self.visit_partition(tp, &mut round);
             }
         }
+        while let Some(tp) = self.take_deferred(&round) {
+            self.visit_partition(tp, &mut round);
+        }
 
-        if resumes {
-            wake_at = if self.should_scan(now) { now } else { self.next_scan };
-        } else {
+        let Round { mut wake_at, ready, to_add, stall_cause, .. } = round;
+        // Only a full scan has seen every stall and every linger deadline.
+        if is_full_scan {
             *lock(&self.accumulator.retry_status.stall_cause) = stall_cause;
             *lock(&self.accumulator.retry_status.missing_topics) = self.missing_topics(now);
+        } else {
+            wake_at = if self.should_scan(now) { now } else { self.next_scan };
         }
         self.add_partitions(to_add);
 
@@ -423,20 +395,98 @@ impl Sender {
         if !ready.is_empty() {
             wake_at = now;
         }
-        for (broker, (_, batches)) in ready {
+        for (broker, ReadyBatches { batches, .. }) in ready {
             self.send(broker, batches).await;
         }
         wake_at
     }
 
+    /// Adds the partition's next batch to the round, or records why it has to wait.
+    fn visit_partition(&mut self, tp: TopicPartition, round: &mut Round) {
+        let now = round.now;
+        self.expire(&tp, now);
+        // Race: the partition is empty here, and then the caller ends its transaction, begins the
+        // next and pushes a record. That batch was not admitted and would be sent with the old
+        // epoch, so it must wait for the next round.
+        let has_batches = self.partitions.get(&tp).is_some_and(PartitionSendState::has_batches);
+        if has_batches {
+            let is_admitted = self.admit(&tp, &mut round.to_add);
+            if !is_admitted {
+                return;
+            }
+        }
+
+        let Some(leader) = self.leader_of(&tp, now) else {
+            self.on_leaderless(&tp, round);
+            return;
+        };
+        let Some(in_flight) = self.ensure_connected(leader) else {
+            self.record_stall(&tp, Some(leader), round);
+            return;
+        };
+        if !round.has_capacity(leader, in_flight) {
+            self.brokers.entry(leader).or_default().deferred.push_back(tp);
+            return;
+        }
+
+        let next = if has_batches {
+            self.next_batch(&tp, leader, now, round.forced)
+        } else if self.is_partition_idle(&tp) {
+            Next::Nothing
+        } else {
+            Next::Later
+        };
+        // A full batch that stays queued should not wait for `next_scan`.
+        if matches!(next, Next::Send(_) | Next::Later)
+            && !self.is_urgent
+            && let Some(send_state) = self.partitions.get(&tp)
+        {
+            self.is_urgent = send_state.queue.has_full_batch();
+        }
+        match next {
+            Next::Send(batch) => {
+                let ready = round.ready.entry(leader).or_default();
+                ready.bytes_len += batch.bytes.len();
+                ready.batches.push((tp, batch));
+            }
+            Next::At(at) => round.wake_at = round.wake_at.min(at),
+            Next::Later if matches!(self.identity, IdentityState::Requested) => {
+                self.record_stall(&tp, Some(leader), round);
+            }
+            Next::Later => (),
+            Next::Nothing => {
+                self.active.remove(&tp);
+            }
+        }
+    }
+
+    /// Requests new metadata for a partition without a leader, unless it has nothing to send.
+    fn on_leaderless(&mut self, tp: &TopicPartition, round: &mut Round) {
+        self.record_stall(tp, None, round);
+        if self.is_partition_idle(tp) {
+            self.active.remove(tp);
+            return;
+        }
+        self.needs_refresh = true;
+        round.wake_at = round.wake_at.min(round.now + self.client.config().retry_delay());
+    }
+
+    /// Records why the partition has stalled, if it is the round's first that has.
+    fn record_stall(&self, tp: &TopicPartition, leader: Option<BrokerId>, round: &mut Round) {
+        if round.stall_cause.is_none() {
+            round.stall_cause = self.stall_cause(tp, leader, round.now);
+        }
+    }
+
+    fn is_partition_idle(&self, tp: &TopicPartition) -> bool {
+        self.partitions.get(tp).is_none_or(PartitionSendState::is_idle)
+    }
+
     /// Takes the longest waiting deferred partition of the first broker that has one and can take
-    /// another batch. `has_capacity` receives a broker and its number of requests in flight.
-    fn take_deferred(
-        &mut self,
-        has_capacity: impl Fn(BrokerId, usize) -> bool,
-    ) -> Option<TopicPartition> {
+    /// another batch.
+    fn take_deferred(&mut self, round: &Round) -> Option<TopicPartition> {
         for (broker, node) in &mut self.brokers {
-            if has_capacity(*broker, node.in_flight) && !node.deferred.is_empty() {
+            if round.has_capacity(*broker, node.in_flight) && !node.deferred.is_empty() {
                 return node.deferred.pop_front();
             }
         }
@@ -811,8 +861,8 @@ impl Sender {
         }
     }
 
-    /// Marks the producer id or its epoch for replacement. A transactional producer gets a new epoch
-    /// when its transaction ends.
+    /// Marks the producer id or its epoch for replacement. A transactional producer gets a new
+    /// epoch when its transaction ends.
     pub(super) fn renew(&mut self, renewal: Renewal) {
         if self.transactions.is_some() {
             return;

@@ -28,7 +28,7 @@ use crate::wire::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic as AddedTopic,
 };
 use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
-use crate::wire::api::k26_end_txn::EndTxnRequest;
+use crate::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
 use crate::wire::api::k28_txn_offset_commit::{
     RequestPartition as CommitPartition, RequestTopic as CommitTopic, TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
@@ -353,16 +353,26 @@ impl Transactions {
             .retry_codes(is_retriable)
             .send_tracked()
             .await;
-        let ended = match result {
+        let result = match result {
             Ok(response) => self.check_code(&key, response.error_code).map(|()| response),
             Err(error) => Err(error),
         };
+        self.on_ended(committed, Outcome { result, in_doubt })
+    }
 
+    /// Applies the outcome of EndTxn, whose error code has been checked.
+    fn on_ended(
+        &self,
+        committed: bool,
+        outcome: Outcome<EndTxnResponse>,
+    ) -> Result<(), ClientError> {
+        let Outcome { result, in_doubt } = outcome;
         let mut state = self.state();
-        match ended {
+        match result {
             Ok(response) => {
                 state.is_registered = false;
                 drop(state);
+                // With `transaction.version` 2, the response has the next epoch.
                 if response.producer_id >= 0 {
                     self.renew(response.producer_id, response.producer_epoch);
                 }

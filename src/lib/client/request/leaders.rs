@@ -98,19 +98,7 @@ impl Client {
         }
 
         results.extend(routing.into_errors().into_iter().map(|(tp, error)| (tp, Err(error))));
-        let omitted = |tp: &TopicPartition| {
-            Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownServerError, None))
-        };
-        let mut seen = BTreeSet::new();
-        let mut ordered = Vec::new();
-        for (tp, _) in items {
-            let is_first = seen.insert(tp);
-            if is_first {
-                let result = results.remove(tp).unwrap_or_else(|| omitted(tp));
-                ordered.push((tp.clone(), result));
-            }
-        }
-        Ok(ordered)
+        Ok(in_request_order(items, results))
     }
 }
 
@@ -254,6 +242,28 @@ impl Routing<'_> {
         );
         missing
     }
+}
+
+/// Returns one result for each distinct partition of `items`, in their order.
+fn in_request_order<P, T>(
+    items: &[(TopicPartition, P)],
+    mut results: BTreeMap<TopicPartition, Result<T, ClientError>>,
+) -> PartitionResults<T> {
+    let mut seen = BTreeSet::new();
+    let mut ordered = Vec::new();
+    for (tp, _) in items {
+        let is_first = seen.insert(tp);
+        if !is_first {
+            continue;
+        }
+        let result = match results.remove(tp) {
+            Some(result) => result,
+            // The leader omitted the partition from its response.
+            None => Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownServerError, None)),
+        };
+        ordered.push((tp.clone(), result));
+    }
+    ordered
 }
 
 /// Returns the error for a partition that is not in the metadata.

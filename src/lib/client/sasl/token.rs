@@ -13,7 +13,7 @@ use super::cache::{FetchError, Issued, Secret, SecretCache};
 use super::command::{Invocation, first_line};
 use crate::access::Password;
 use crate::client::blocking::block_on;
-use crate::client::http::{HttpBody, HttpClient, HttpEndpoint, HttpPolicy, Method};
+use crate::client::http::{HttpBody, HttpClient, HttpEndpoint, HttpPolicy, HttpResponse, Method};
 use crate::client::{
     AuthFailure, ClientError, ConnectFailure, ConnectOptions, OAuthConfig, SecurityConfig,
 };
@@ -110,7 +110,6 @@ fn request_token(
         "" => block_on(command_output_or(options, &oauth.client_secret))?,
         _ => Secret::new(oauth.client_secret.clone()),
     };
-    let diagnostics = &options.diagnostics;
     let requested_at = Instant::now();
     let id = oauth.client_id.as_str();
     let secret = client_secret.text.reveal();
@@ -118,46 +117,16 @@ fn request_token(
         return Err(ClientError::Usage(NO_CLIENT_CREDENTIALS).into());
     }
 
-    let encoded =
-        |text: &str| if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() };
-    let authorization =
-        format!("Basic {}", STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret))));
-    let scope = if oauth.scope.is_empty() {
-        String::new()
-    } else {
-        format!("&scope={}", encoded(&oauth.scope))
-    };
-    let form = format!("grant_type=client_credentials{scope}");
-    let headers = vec![
-        ("accept", Password::new("application/json")),
-        ("authorization", Password::new(authorization)),
-    ];
-
-    let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
-    let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers, is_local: false }];
-    let http =
-        match HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref()) {
-            Ok(http) => http,
-            Err(error) => {
-                diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
-                return Err(no_token(url, error).into());
-            }
-        };
-    let response = http.send(
-        &Method::POST,
-        "",
-        Some(HttpBody { content_type: "application/x-www-form-urlencoded", text: &form }),
-    );
-    diagnostics.record_connect(url, response.as_ref().err().and_then(ConnectFailure::from_io));
-    let response = response.map_err(|error| no_token(url, error))?;
-
+    let response = post_grant(oauth, secret, url, options)?;
     let status = response.status;
-    let body = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
+    let body: Value = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
     if !status.is_success() {
-        let words = ["error", "error_description"].into_iter().filter_map(|key| body[key].as_str());
-        let reason = words.fold(format!("HTTP {status}"), |reason, words| {
-            format!("{reason}: {}", sanitize(words))
-        });
+        let mut reason = format!("HTTP {status}");
+        for key in ["error", "error_description"] {
+            if let Some(text) = body[key].as_str() {
+                reason += &format!(": {}", sanitize(text));
+            }
+        }
         // Only these statuses reject the credentials (RFC 6749, section 5.2). Any other may come
         // from a proxy during an outage.
         let is_rejected = matches!(status.as_u16(), 400 | 401);
@@ -165,23 +134,56 @@ fn request_token(
         let error = if may_retry {
             no_token(url, reason)
         } else {
-            diagnostics.record_auth(url, Some(AuthFailure::TokenEndpoint));
+            options.diagnostics.record_auth(url, Some(AuthFailure::TokenEndpoint));
             ClientError::Login { address: url.to_owned(), user: id.to_owned(), reason }
         };
         return Err(FetchError { error: Box::new(error), retry_after: response.retry_after });
     }
 
-    let text = validate(
-        body["access_token"]
-            .as_str()
-            .ok_or_else(|| no_token(url, "the response has no access_token"))?,
-        url,
-    )?;
+    let Some(token) = body["access_token"].as_str() else {
+        return Err(no_token(url, "the response has no access_token").into());
+    };
+    let text = validate(token, url)?;
     Ok(Issued {
         lifetime: lifetime(&body["expires_in"], text.reveal()).unwrap_or(DEFAULT_LIFETIME),
         text,
         requested_at,
     })
+}
+
+/// Sends the grant to the token endpoint, and records whether the endpoint was reachable. Blocks.
+fn post_grant(
+    oauth: &OAuthConfig,
+    secret: &str,
+    url: &str,
+    options: &ConnectOptions,
+) -> Result<HttpResponse, ClientError> {
+    let credentials = format!("{}:{}", encoded(oauth, &oauth.client_id), encoded(oauth, secret));
+    let headers = vec![
+        ("accept", Password::new("application/json")),
+        ("authorization", Password::new(format!("Basic {}", STANDARD.encode(credentials)))),
+    ];
+    let mut form = "grant_type=client_credentials".to_owned();
+    if !oauth.scope.is_empty() {
+        form += &format!("&scope={}", encoded(oauth, &oauth.scope));
+    }
+
+    let diagnostics = &options.diagnostics;
+    let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
+    let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers, is_local: false }];
+    let http =
+        match HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref()) {
+            Ok(http) => http,
+            Err(error) => {
+                diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
+                return Err(no_token(url, error));
+            }
+        };
+
+    let body = HttpBody { content_type: "application/x-www-form-urlencoded", text: &form };
+    let response = http.send(&Method::POST, "", Some(body));
+    diagnostics.record_connect(url, response.as_ref().err().and_then(ConnectFailure::from_io));
+    response.map_err(|error| no_token(url, error))
 }
 
 /// Prefers `expires_in`, which is independent of clocks, to the `exp` claim of a JWT.
@@ -214,6 +216,11 @@ fn validate(text: &str, from: &str) -> Result<Password, ClientError> {
     } else {
         Err(no_token(from, "invalid token: expected only letters, digits and -._~+/="))
     }
+}
+
+/// Encodes a parameter of the grant, if the config asks for that.
+fn encoded(oauth: &OAuthConfig, text: &str) -> String {
+    if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() }
 }
 
 fn form_encoded(text: &str) -> String {

@@ -1,7 +1,7 @@
 //! Runs a user's command against a temporary cluster (`klog cluster run`), forwards signals to it
 //! and reports nodes that die.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -65,8 +65,7 @@ pub async fn run(
     signals: &mut ShutdownSignals,
     on_death: impl Fn(&Died),
 ) -> io::Result<CommandOutcome> {
-    let mut args = args.iter();
-    let Some(name) = args.next() else {
+    let Some((name, args)) = args.split_first() else {
         return Err(io::Error::from(io::ErrorKind::InvalidInput));
     };
     let mut watch = Watch::new(home, state);
@@ -78,31 +77,8 @@ pub async fn run(
     // If SIGCHLD was inherited as ignored, the kernel would discard the command's exit status.
     let _children = signal(SignalKind::child())?;
 
-    let mut command = Command::new(name);
-    end_with_us(command.as_std_mut());
-    // An inherited value would send klog's own commands to another registry.
-    if home.service_url(Service::Registry).is_some() {
-        command.env_remove("KLOG_SCHEMA_REGISTRY_URL");
-    }
-    command.args(args).envs(home.variables(state));
-    let link_dir = link_to(program, home)?;
-    command.env("PATH", path_with(&link_dir));
-    let mut child = command.kill_on_drop(true).spawn()?;
-    if !HAS_PARENT_DEATH_SIGNAL
-        && let Some(command) = child.id().and_then(|id| Process::of(id.cast_signed()))
-    {
-        temporary::terminate_with_owner(home, &command)?;
-    }
-
-    let mut outcome = CommandOutcome { code: 0, died: Vec::new() };
-    let record_deaths = |changes: Vec<Change>, outcome: &mut CommandOutcome| {
-        for change in changes {
-            if let Change::Died(death) = change {
-                on_death(&death);
-                outcome.died.push(death);
-            }
-        }
-    };
+    let mut child = spawn(home, state, program, name, args)?;
+    let mut died = Vec::new();
     let was_signalled = signals.has_come()?;
     let mut was_terminated = false;
     let status = loop {
@@ -110,21 +86,15 @@ pub async fn run(
             status = child.wait() => {
                 // A node may have died since the last poll.
                 let changes = watch.look();
-                record_deaths(changes, &mut outcome);
+                record_deaths(changes, &on_death, &mut died);
                 break status?;
             }
-            changes = watch.changes() => record_deaths(changes, &mut outcome),
-            _ = quit.recv() => {
-                let sent = quits.pending().last();
-                let is_ours_alone = sent.is_some_and(|sent| !is_from_terminal(&sent));
-                if is_ours_alone && let Some(id) = child.id() {
-                    let _ = kill(Pid::from_raw(id.cast_signed()), Signal::SIGQUIT);
-                }
-            }
-            asked = signals.next() => {
+            changes = watch.changes() => record_deaths(changes, &on_death, &mut died),
+            _ = quit.recv() => forward_quit(&mut quits, &child),
+            received = signals.next() => {
                 // The terminal sent SIGINT to the command too. It may continue, as an interpreter
                 // does, or take time to clean up.
-                if asked == ShutdownSignal::Interrupt {
+                if received == ShutdownSignal::Interrupt {
                     let sent = interrupts.pending().last();
                     if sent.is_some_and(|sent| is_from_terminal(&sent)) {
                         continue;
@@ -132,7 +102,7 @@ pub async fn run(
                 }
                 // The command may have received this SIGINT too. Many programs skip their cleanup
                 // on a second one, so do not forward it.
-                let first = (asked != ShutdownSignal::Interrupt).then_some(Signal::SIGTERM);
+                let first = (received != ShutdownSignal::Interrupt).then_some(Signal::SIGTERM);
                 was_terminated = true;
                 break terminate(&mut child, first).await?;
             }
@@ -144,7 +114,53 @@ pub async fn run(
     if was_terminated || was_signalled.load(Ordering::SeqCst) && !status.success() {
         terminate_orphans(home).await;
     }
-    Ok(CommandOutcome { code: exit_code(status), ..outcome })
+    Ok(CommandOutcome { code: exit_code(status), died })
+}
+
+/// Starts the command with the cluster's variables, and arranges that it ends with this process.
+fn spawn(
+    home: &Home,
+    state: &ClusterState,
+    program: &Path,
+    name: &OsStr,
+    args: &[OsString],
+) -> io::Result<Child> {
+    let mut command = Command::new(name);
+    end_with_us(command.as_std_mut());
+    // An inherited value would send klog's own commands to another registry.
+    if home.service_url(Service::Registry).is_some() {
+        command.env_remove("KLOG_SCHEMA_REGISTRY_URL");
+    }
+    command.args(args).envs(home.variables(state));
+    let link_dir = link_to(program, home)?;
+    command.env("PATH", path_with(&link_dir));
+    let child = command.kill_on_drop(true).spawn()?;
+    if !HAS_PARENT_DEATH_SIGNAL
+        && let Some(command) = child.id().and_then(|id| Process::of(id.cast_signed()))
+    {
+        temporary::terminate_with_owner(home, &command)?;
+    }
+    Ok(child)
+}
+
+/// Reports the deaths among `changes`, and appends them to `died`.
+fn record_deaths(changes: Vec<Change>, on_death: &impl Fn(&Died), died: &mut Vec<Died>) {
+    for change in changes {
+        if let Change::Died(death) = change {
+            on_death(&death);
+            died.push(death);
+        }
+    }
+}
+
+/// Forwards the last SIGQUIT, unless the terminal has sent it to the command too.
+fn forward_quit(quits: &mut SignalsInfo<WithRawSiginfo>, child: &Child) {
+    let Some(sent) = quits.pending().last() else { return };
+    if !is_from_terminal(&sent)
+        && let Some(id) = child.id()
+    {
+        let _ = kill(Pid::from_raw(id.cast_signed()), Signal::SIGQUIT);
+    }
 }
 
 impl Home {

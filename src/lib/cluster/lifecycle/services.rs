@@ -397,29 +397,9 @@ impl Cluster {
         let process = process.map_err(io_error_at(program))?;
         undo.kill_on_rollback(&process);
 
-        let failed = |why: &str| {
-            let source =
-                io::Error::other(format!("{why}\n{}", spawn::log_tail(&log, log_from)).trim_end());
-            ClusterError::Io { path: format!("cannot start the {service}").into(), source }
-        };
-        let deadline = Instant::now() + READY_TIMEOUT;
-        let (port, path) = loop {
-            let printed = self.home.read_text(&out)?;
-            match printed.as_deref().and_then(|text| text.split_once('\n')) {
-                Some((url, _)) => {
-                    break port_and_path(url).ok_or_else(|| failed("it printed no URL"))?;
-                }
-                None if !process.lives() => {
-                    let how = process.reap().unwrap_or_else(|| "it exited".to_owned());
-                    return Err(failed(&how));
-                }
-                None if Instant::now() >= deadline => {
-                    return Err(failed(&format!("not ready after {READY_TIMEOUT:?}")));
-                }
-                None => sleep(POLL_EVERY).await,
-            }
-        };
-
+        let starting =
+            StartingService { service, process: &process, out: &out, log: &log, log_from };
+        let (port, path) = starting.wait_for_url(&self.home).await?;
         address.set_port(port);
         self.home.write_record(
             service,
@@ -509,6 +489,47 @@ impl Cluster {
             }
         }
         SocketAddr::new(ip, 0)
+    }
+}
+
+/// A service that was just spawned.
+struct StartingService<'a> {
+    service: Service,
+    process: &'a Process,
+    /// The name of the file that has its stdout.
+    out: &'a str,
+    log: &'a Path,
+    /// The length of `log` before this start, so that errors do not quote an earlier process.
+    log_from: u64,
+}
+
+impl StartingService<'_> {
+    /// Waits until the service has printed its URL, and returns the URL's port and path.
+    async fn wait_for_url(&self, home: &Home) -> Result<(u16, String), ClusterError> {
+        let deadline = Instant::now() + READY_TIMEOUT;
+        loop {
+            let printed = home.read_text(self.out)?.unwrap_or_default();
+            if let Some((url, _)) = printed.split_once('\n') {
+                return port_and_path(url).ok_or_else(|| self.error("it printed no URL"));
+            }
+            if !self.process.lives() {
+                let how = self.process.reap().unwrap_or_else(|| "it exited".to_owned());
+                return Err(self.error(&how));
+            }
+            if Instant::now() >= deadline {
+                return Err(self.error(&format!("not ready after {READY_TIMEOUT:?}")));
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    /// Returns the error for a failed start, with the end of the service's log.
+    fn error(&self, reason: &str) -> ClusterError {
+        let message = format!("{reason}\n{}", spawn::log_tail(self.log, self.log_from));
+        ClusterError::Io {
+            path: format!("cannot start the {}", self.service).into(),
+            source: io::Error::other(message.trim_end()),
+        }
     }
 }
 

@@ -18,7 +18,7 @@ use crate::cluster::store::state::DesiredState;
 use crate::cluster::system::ports::{self, BoundPort, HOST, PortError};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::spawn::{self, SpawnParams};
-use crate::cluster::{ClusterError, ClusterState, NodeState, State, Topic};
+use crate::cluster::{ClusterError, ClusterState, NodeState, PublishedListener, State, Topic};
 use crate::types::files::META;
 use crate::types::{BrokerId, OrderBy as _};
 
@@ -347,9 +347,12 @@ async fn bind_ports(
     ids: &[BrokerId],
 ) -> Result<Vec<Sockets>, ClusterError> {
     state.check_exposure()?;
-    let all_down = state.living().is_empty();
-    let reserved = reserved_ports(state);
-    let exposed_ip = state.options.exposed_ip();
+    let binder = PortBinder {
+        home,
+        all_down: state.living().is_empty(),
+        reserved: reserved_ports(state),
+        exposed_ip: state.options.exposed_ip(),
+    };
 
     let mut bound = Vec::new();
     for id in ids {
@@ -361,34 +364,12 @@ async fn bind_ports(
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
 
-        let what = format!("client listener of node {id}");
-        let may_move = all_down && !node.port_fixed;
-        let clients = bind_port(home, HOST, node.port, may_move, &reserved, &what)?;
-        let what = format!("inter-broker listener of node {id}");
-        let internal = bind_port(home, HOST, node.internal_port, all_down, &reserved, &what)?;
-        node.port = clients.port;
-        node.internal_port = internal.port;
-        let mut sockets = vec![clients, internal];
-
-        if let Some(ip) = exposed_ip {
-            let what = format!("exposed listener of node {id}");
-            let port = preferred_exposed_port(node, all_down);
-            let exposed = bind_port(home, ip, port, true, &reserved, &what)?;
-            node.exposed_port = Some(exposed.port);
-            sockets.push(exposed);
-        } else {
-            node.exposed_port = None;
-        }
-
-        for listener in
-            state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id))
-        {
-            let what = format!("listener {} of node {id}", listener.name);
-            let ip = if listener.is_exposed() { exposed_ip.unwrap_or(HOST) } else { HOST };
-            let may_move = all_down && !listener.port_fixed;
-            let socket = bind_port(home, ip, listener.port, may_move, &reserved, &what)?;
-            listener.port = socket.port;
-            sockets.push(socket);
+        let mut sockets = binder.bind_node(node)?;
+        if let Some(project) = &mut state.options.compose {
+            for listener in project.listeners_mut(*id) {
+                let socket = binder.bind_published(listener, *id)?;
+                sockets.push(socket);
+            }
         }
         bound.push((*id, sockets));
     }
@@ -399,7 +380,7 @@ async fn bind_ports(
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
         let what = format!("inter-broker listener of node {}", node.id());
-        let later = bind_port(home, HOST, 0, false, &reserved, &what)?;
+        let later = binder.bind(HOST, 0, false, &what)?;
         node.internal_port = later.port;
         held.push(later);
     }
@@ -407,6 +388,89 @@ async fn bind_ports(
         ports::release_for_later(later).await;
     }
     Ok(bound)
+}
+
+/// Binds the listeners of one start.
+struct PortBinder<'a> {
+    home: &'a Home,
+    all_down: bool,
+    /// The ports that must not be chosen as free ones.
+    reserved: BTreeSet<u16>,
+    exposed_ip: Option<IpAddr>,
+}
+
+impl PortBinder<'_> {
+    /// Binds a node's client, inter-broker and exposed listeners, and updates its ports.
+    fn bind_node(&self, node: &mut NodeState) -> Result<Vec<BoundPort>, ClusterError> {
+        let id = node.id();
+        let what = format!("client listener of node {id}");
+        let may_move = self.all_down && !node.port_fixed;
+        let clients = self.bind(HOST, node.port, may_move, &what)?;
+        let what = format!("inter-broker listener of node {id}");
+        let internal = self.bind(HOST, node.internal_port, self.all_down, &what)?;
+        node.port = clients.port;
+        node.internal_port = internal.port;
+        let mut sockets = vec![clients, internal];
+
+        if let Some(ip) = self.exposed_ip {
+            let what = format!("exposed listener of node {id}");
+            let port = preferred_exposed_port(node, self.all_down);
+            let exposed = self.bind(ip, port, true, &what)?;
+            node.exposed_port = Some(exposed.port);
+            sockets.push(exposed);
+        } else {
+            node.exposed_port = None;
+        }
+        Ok(sockets)
+    }
+
+    /// Binds a listener that a Compose project publishes for node `id`, and updates its port.
+    fn bind_published(
+        &self,
+        listener: &mut PublishedListener,
+        id: BrokerId,
+    ) -> Result<BoundPort, ClusterError> {
+        let what = format!("listener {} of node {id}", listener.name);
+        let ip = if listener.is_exposed() { self.exposed_ip.unwrap_or(HOST) } else { HOST };
+        let may_move = self.all_down && !listener.port_fixed;
+        let socket = self.bind(ip, listener.port, may_move, &what)?;
+        listener.port = socket.port;
+        Ok(socket)
+    }
+
+    /// Binds `port`, or any free port if it is 0. `listener` names the listener in errors.
+    fn bind(
+        &self,
+        ip: IpAddr,
+        port: u16,
+        allow_other_port: bool,
+        listener: &str,
+    ) -> Result<BoundPort, ClusterError> {
+        let taken = match port {
+            0 => ports::take_free(ip, &self.reserved),
+            port if allow_other_port => match ports::take(ip, port) {
+                Err(PortError::Taken { .. }) => ports::take_free(ip, &self.reserved),
+                taken => taken,
+            },
+            port => self.home.take_port(ip, port),
+        };
+        taken.map_err(|error| match error {
+            PortError::Taken { holder } => {
+                ClusterError::PortTaken { port, what: listener.to_owned(), holder }
+            }
+            PortError::Io(source)
+                if ip != HOST && source.kind() == std::io::ErrorKind::AddrNotAvailable =>
+            {
+                ClusterError::Description {
+                    path: "--expose".into(),
+                    reason: format!("{ip} is not an address of this machine; see 'ip address'"),
+                }
+            }
+            PortError::Io(source) => {
+                ClusterError::Io { path: PathBuf::from(format!("{ip}:{port}")), source }
+            }
+        })
+    }
 }
 
 /// Returns the ports that the state gives to nodes and services.
@@ -427,41 +491,6 @@ fn preferred_exposed_port(node: &NodeState, all_down: bool) -> u16 {
     let usual = if node.port_fixed { node.port.checked_add(EXPOSED_PORT_OFFSET) } else { None };
     let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) };
     port.unwrap_or(0)
-}
-
-/// Binds `port`, or any free port if it is 0. `listener` names the listener in errors.
-fn bind_port(
-    home: &Home,
-    ip: IpAddr,
-    port: u16,
-    allow_other_port: bool,
-    reserved: &BTreeSet<u16>,
-    listener: &str,
-) -> Result<BoundPort, ClusterError> {
-    let taken = match port {
-        0 => ports::take_free(ip, reserved),
-        port if allow_other_port => match ports::take(ip, port) {
-            Err(PortError::Taken { .. }) => ports::take_free(ip, reserved),
-            taken => taken,
-        },
-        port => home.take_port(ip, port),
-    };
-    taken.map_err(|error| match error {
-        PortError::Taken { holder } => {
-            ClusterError::PortTaken { port, what: listener.to_owned(), holder }
-        }
-        PortError::Io(source)
-            if ip != HOST && source.kind() == std::io::ErrorKind::AddrNotAvailable =>
-        {
-            ClusterError::Description {
-                path: "--expose".into(),
-                reason: format!("{ip} is not an address of this machine; see 'ip address'"),
-            }
-        }
-        PortError::Io(source) => {
-            ClusterError::Io { path: PathBuf::from(format!("{ip}:{port}")), source }
-        }
-    })
 }
 
 /// Checks that no process has locked the node's data directory. The node checks this too, but only

@@ -8,7 +8,7 @@ use super::provision::Provisioner;
 use super::start::{self, PreviousState, StartGuard};
 use crate::cluster::definition::description::{DescribedNode, PortChoice, numbered};
 use crate::cluster::store::data_dir;
-use crate::cluster::store::home::Home;
+use crate::cluster::store::home::{ClusterLock, Home};
 use crate::cluster::store::recovery::{self, log_path};
 use crate::cluster::system::process::{Process, command_line};
 use crate::cluster::{
@@ -107,14 +107,7 @@ impl Plan {
     /// Brings the cluster up with changed options, then creates the users, ACLs, schemas and
     /// records of `environment`.
     pub async fn up_with(&self, environment: &Environment) -> Result<Up, ClusterError> {
-        let lock = loop {
-            self.home.make()?;
-            match self.home.turn().await {
-                // The previous lock holder failed and removed the directory.
-                Err(ClusterError::Unknown { .. }) => (),
-                lock => break lock?,
-            }
-        };
+        let lock = self.lock_home().await?;
         // Arm the guard before anything can fail, so that a new directory is removed again. Check
         // the contents, not who created it: another command may have locked it first and started
         // the cluster.
@@ -146,7 +139,6 @@ impl Plan {
             cluster.tell_faults().await?;
         }
 
-        let missing = ids_where(&cluster.state, |node| !node.state().lives());
         let was_recovered = recovered.is_some();
         let before = before.or(recovered);
         let mut undo = undo.unwrap_or_else(|| {
@@ -156,21 +148,7 @@ impl Plan {
             };
             StartGuard::new(&self.home, previous)
         });
-        let outcome = if missing.is_empty() {
-            let paused = ids_where(&cluster.state, |node| node.state() == State::Paused);
-            start::create_topics(&cluster.home, &cluster.state, &self.topics).await?;
-            self.home.write(&cluster.state)?;
-            StartOutcome::Already { found: was_recovered, paused }
-        } else {
-            if cluster.state.living().is_empty() {
-                // The faults ended with the processes. If they stayed in the state, a later restart
-                // would reapply them.
-                cluster.heal_network(&[])?;
-            }
-            let readiness =
-                cluster.start_and_verify(&missing, &self.program, &self.topics, &mut undo).await?;
-            StartOutcome::Started { ids: missing, readiness }
-        };
+        let outcome = Box::pin(self.start_missing(&mut cluster, was_recovered, &mut undo)).await?;
 
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
         let provisioner = Provisioner { cluster: &cluster, environment, program: &self.program };
@@ -190,6 +168,43 @@ impl Plan {
             cluster.sync_voters().await?;
         }
         Ok(Up { cluster, came: outcome, outdated })
+    }
+
+    /// Creates the cluster's directory if necessary, and locks it.
+    async fn lock_home(&self) -> Result<ClusterLock, ClusterError> {
+        loop {
+            self.home.make()?;
+            match self.home.turn().await {
+                // The previous lock holder failed and removed the directory.
+                Err(ClusterError::Unknown { .. }) => (),
+                lock => return lock,
+            }
+        }
+    }
+
+    /// Starts the nodes that are down, creates the plan's topics and saves the state.
+    async fn start_missing(
+        &self,
+        cluster: &mut Cluster,
+        was_recovered: bool,
+        undo: &mut StartGuard,
+    ) -> Result<StartOutcome, ClusterError> {
+        let missing = ids_where(&cluster.state, |node| !node.state().lives());
+        if missing.is_empty() {
+            let paused = ids_where(&cluster.state, |node| node.state() == State::Paused);
+            start::create_topics(&cluster.home, &cluster.state, &self.topics).await?;
+            self.home.write(&cluster.state)?;
+            return Ok(StartOutcome::Already { found: was_recovered, paused });
+        }
+
+        if cluster.state.living().is_empty() {
+            // The faults ended with the processes. If they stayed in the state, a later restart
+            // would reapply them.
+            cluster.heal_network(&[])?;
+        }
+        let readiness =
+            cluster.start_and_verify(&missing, &self.program, &self.topics, undo).await?;
+        Ok(StartOutcome::Started { ids: missing, readiness })
     }
 
     /// Returns whether the nodes would start on existing records with default configs, because the

@@ -27,6 +27,7 @@ pub const PASSWORD: &str = "password";
 /// Client properties for Java and for librdkafka.
 const LOCAL_FILES: [&str; 2] = ["java.properties", "librdkafka.properties"];
 const EXPOSED_FILES: [&str; 2] = ["java-exposed.properties", "librdkafka-exposed.properties"];
+const JAVA_PACKAGE: &str = "org.apache.kafka.common.security";
 const CA_YEARS: i32 = 20;
 /// The broker certificate is issued again whenever the whole cluster starts.
 const BROKER_YEARS: i32 = 2;
@@ -183,6 +184,7 @@ pub fn write_client_files(home: &Home, state: &ClusterState) -> Result<(), Clust
     Ok(())
 }
 
+/// Returns the client properties for Java and for librdkafka.
 fn client_properties(
     state: &ClusterState,
     brokers: &str,
@@ -190,79 +192,114 @@ fn client_properties(
 ) -> [String; 2] {
     let options = &state.options;
     let security = state.security();
-    let password = security.password.reveal();
-    let mut common =
-        format!("bootstrap.servers={brokers}\nsecurity.protocol={}\n", options.protocol());
-    let mut java = String::new();
-    let mut librdkafka = String::new();
-
-    let ca = state.path(CA).display().to_string();
-    let java_truststore = |prefix: &str| {
-        let ca = java_escaped(&ca);
-        format!("{prefix}ssl.truststore.type=PEM\n{prefix}ssl.truststore.location={ca}\n")
+    let mut properties = ClientProperties {
+        ca: state.path(CA).display().to_string(),
+        password: security.password.reveal(),
+        common: format!("bootstrap.servers={brokers}\nsecurity.protocol={}\n", options.protocol()),
+        java: String::new(),
+        librdkafka: String::new(),
     };
+
     if options.tls {
-        java += &java_truststore("");
-        librdkafka += &format!("ssl.ca.location={ca}\n");
+        properties.add_tls();
     }
-
     if let Some(mechanism) = &options.sasl {
-        const PACKAGE: &str = "org.apache.kafka.common.security";
-        common += &format!("sasl.mechanism={mechanism}\n");
-        let mut more_options = String::new();
-        let (module, user_option, password_option) = if options.uses_oauth() {
-            let url = url_of(Service::Issuer).unwrap_or_default();
-            common += &format!("sasl.oauthbearer.token.endpoint.url={url}\n");
-            if url.starts_with("https:") {
-                let quoted = ca.replace('\\', "\\\\").replace('"', "\\\"");
-                more_options = format!(
-                    " ssl.truststore.type=\"PEM\" ssl.truststore.location=\"{}\"",
-                    java_escaped(&quoted)
-                );
-                librdkafka += &format!("https.ca.location={ca}\n");
-            }
-            java += &format!(
-                "sasl.login.callback.handler.class=\
-                 {PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n"
-            );
-            // The default validator of Kafka 4.3 needs jose4j, which kafka-clients does not bring.
-            java += &format!(
-                "sasl.oauthbearer.jwt.validator.class={PACKAGE}.oauthbearer.ClientJwtValidator\n"
-            );
-            librdkafka += "sasl.oauthbearer.method=oidc\n";
-            librdkafka += &format!(
-                "sasl.oauthbearer.client.id={USER}\nsasl.oauthbearer.client.secret={password}\n"
-            );
-            ("oauthbearer.OAuthBearer", "clientId", "clientSecret")
+        properties.common += &format!("sasl.mechanism={mechanism}\n");
+        if options.uses_oauth() {
+            properties.add_oauth(&url_of(Service::Issuer).unwrap_or_default());
         } else {
-            librdkafka += &format!("sasl.username={USER}\nsasl.password={password}\n");
-            (
-                if mechanism == "PLAIN" { "plain.Plain" } else { "scram.Scram" },
-                "username",
-                "password",
-            )
-        };
-        java += &format!(
-            "sasl.jaas.config={PACKAGE}.{module}LoginModule required {user_option}=\"{USER}\" \
-             {password_option}=\"{password}\"{more_options};\n"
-        );
+            properties.add_password(mechanism);
+        }
     }
-
-    // librdkafka rejects properties that it does not know.
     if options.services.contains_key(&Service::Registry)
         && let Some(url) = url_of(Service::Registry)
     {
-        java += &format!("schema.registry.url={url}\n");
+        properties.add_registry(&url, security.login);
+    }
+
+    let ClientProperties { common, java, librdkafka, .. } = properties;
+    [java, librdkafka].map(|specific| format!("{common}{specific}"))
+}
+
+/// The text of both properties files, while it is built.
+struct ClientProperties<'a> {
+    /// The path of the CA certificate.
+    ca: String,
+    password: &'a str,
+    /// The lines with which both files start.
+    common: String,
+    java: String,
+    librdkafka: String,
+}
+
+impl ClientProperties<'_> {
+    fn add_tls(&mut self) {
+        self.add_java_truststore("");
+        self.librdkafka += &format!("ssl.ca.location={}\n", self.ca);
+    }
+
+    fn add_java_truststore(&mut self, prefix: &str) {
+        let ca = java_escaped(&self.ca);
+        self.java +=
+            &format!("{prefix}ssl.truststore.type=PEM\n{prefix}ssl.truststore.location={ca}\n");
+    }
+
+    /// Adds the credentials for PLAIN or SCRAM.
+    fn add_password(&mut self, mechanism: &str) {
+        let password = self.password;
+        let module = if mechanism == "PLAIN" { "plain.Plain" } else { "scram.Scram" };
+        self.add_jaas_config(module, &format!("username=\"{USER}\" password=\"{password}\""));
+        self.librdkafka += &format!("sasl.username={USER}\nsasl.password={password}\n");
+    }
+
+    /// Adds the client credentials for the token endpoint at `url`.
+    fn add_oauth(&mut self, url: &str) {
+        let password = self.password;
+        self.common += &format!("sasl.oauthbearer.token.endpoint.url={url}\n");
+
+        let mut jaas_options = format!("clientId=\"{USER}\" clientSecret=\"{password}\"");
         if url.starts_with("https:") {
-            java += &java_truststore("schema.registry.");
-        }
-        if security.login {
-            java += &format!(
-                "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info={USER}:{password}\n"
+            // The path is escaped twice: as a JAAS string, and then as a property.
+            let quoted = self.ca.replace('\\', "\\\\").replace('"', "\\\"");
+            jaas_options += &format!(
+                " ssl.truststore.type=\"PEM\" ssl.truststore.location=\"{}\"",
+                java_escaped(&quoted)
             );
+            self.librdkafka += &format!("https.ca.location={}\n", self.ca);
+        }
+
+        self.java += &format!(
+            "sasl.login.callback.handler.class=\
+             {JAVA_PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n"
+        );
+        // The default validator of Kafka 4.3 needs jose4j, which kafka-clients does not bring.
+        self.java += &format!(
+            "sasl.oauthbearer.jwt.validator.class={JAVA_PACKAGE}.oauthbearer.ClientJwtValidator\n"
+        );
+        self.add_jaas_config("oauthbearer.OAuthBearer", &jaas_options);
+
+        self.librdkafka += "sasl.oauthbearer.method=oidc\n";
+        self.librdkafka += &format!(
+            "sasl.oauthbearer.client.id={USER}\nsasl.oauthbearer.client.secret={password}\n"
+        );
+    }
+
+    fn add_jaas_config(&mut self, module: &str, options: &str) {
+        self.java +=
+            &format!("sasl.jaas.config={JAVA_PACKAGE}.{module}LoginModule required {options};\n");
+    }
+
+    /// Adds the schema registry for Java only. librdkafka rejects properties that it does not know.
+    fn add_registry(&mut self, url: &str, uses_sasl: bool) {
+        self.java += &format!("schema.registry.url={url}\n");
+        if url.starts_with("https:") {
+            self.add_java_truststore("schema.registry.");
+        }
+        if uses_sasl {
+            self.java += "basic.auth.credentials.source=USER_INFO\n";
+            self.java += &format!("basic.auth.user.info={USER}:{}\n", self.password);
         }
     }
-    [java, librdkafka].map(|specific| format!("{common}{specific}"))
 }
 
 /// Java reads properties as Latin-1 with backslash escapes.

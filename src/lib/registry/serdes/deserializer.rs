@@ -155,16 +155,7 @@ impl Deserializer {
             }
         };
 
-        let tagged = tagged.ok_or_else(|| {
-            let start = header.unwrap_or(bytes);
-            let expected = if header.is_some() {
-                "a GUID in the schema id header"
-            } else {
-                "a schema id prefix or header"
-            };
-            DataError::new(expected, format!("\"{}\"", start[..start.len().min(20)].escape_ascii()))
-        })?;
-
+        let tagged = tagged.ok_or_else(|| missing_id_error(bytes, header))?;
         let id = tagged.id;
         if self.topic != topic {
             self.switch_to(topic);
@@ -247,6 +238,15 @@ impl Deserializer {
         self.schemas_count += 1;
         Ok(self.schemas.entry(id).or_insert(codec))
     }
+}
+
+/// Returns the error for a record that names no schema. It quotes the bytes where the id should be.
+fn missing_id_error(bytes: &[u8], header: Option<&[u8]>) -> DataError {
+    let (expected, found) = match header {
+        Some(header) => ("a GUID in the schema id header", header),
+        None => ("a schema id prefix or header", bytes),
+    };
+    DataError::new(expected, format!("\"{}\"", found[..found.len().min(20)].escape_ascii()))
 }
 
 fn decode_tagged(

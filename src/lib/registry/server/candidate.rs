@@ -190,60 +190,62 @@ impl<'a> Candidate<'a> {
             return Ok(reasons);
         }
 
+        let group = self.compatibility_group(&self.definition);
+        let in_group = previous
+            .iter()
+            .rev()
+            .filter(|stored| self.compatibility_group(&stored.definition) == group);
+        let checked_count = if level.ends_with("_TRANSITIVE") { usize::MAX } else { 1 };
+        for stored in in_group.take(checked_count) {
+            reasons.extend(self.incompatibilities_with(stored, level)?);
+            reasons.truncate(REASONS_MAX);
+        }
+        Ok(reasons)
+    }
+
+    /// Returns the metadata property that the config's `compatibilityGroup` names. Only versions
+    /// with the same value are checked against each other.
+    fn compatibility_group<'d>(&self, definition: &'d Definition) -> Option<&'d Value> {
+        let property = self.config["compatibilityGroup"].as_str()?;
+        Some(&definition.metadata["properties"][property])
+    }
+
+    /// Checks against one version, in the directions that `level` requires.
+    fn incompatibilities_with(
+        &self,
+        stored: &StoredVersion,
+        level: &str,
+    ) -> ApiResult<Vec<String>> {
         let policy = if self.config[settings::POLICY] == "LENIENT" {
             CompatibilityPolicy::Lenient
         } else {
             CompatibilityPolicy::Strict
         };
-        let group = |definition: &Definition| {
-            Some(
-                definition.metadata["properties"][self.config["compatibilityGroup"].as_str()?]
-                    .clone(),
-            )
-        };
-        let previous = previous
-            .iter()
-            .rev()
-            .filter(|stored| group(&stored.definition) == group(&self.definition));
+        let old = parse_stored(self.state, stored).map_err(|error| {
+            let hint = "to register without a check, set the level to NONE";
+            error.code.with(format!("{}; {hint}", error.message))
+        })?;
+        let new = self.parsed()?;
+        let version = stored.version;
 
-        for stored in previous.take(if level.ends_with("_TRANSITIVE") { usize::MAX } else { 1 }) {
-            let unchecked = |error: ApiError| {
-                error.code.with(format!(
-                    "{}; to register without a check, set the level to NONE",
-                    error.message
-                ))
-            };
-            let old = parse_stored(self.state, stored).map_err(unchecked)?;
-            let new = self.parsed()?;
-            let version = stored.version;
+        let mut reasons = Vec::new();
+        if !level.starts_with("FORWARD") {
+            for why in new.incompatibilities_under(policy, &old) {
+                reasons.push(format!("the new schema cannot read version {version}: {why}"));
+            }
+        }
+        if !level.starts_with("BACKWARD") {
+            for why in old.incompatibilities_under(policy, new) {
+                reasons.push(format!("version {version} cannot read the new schema: {why}"));
+            }
+        }
 
-            let earlier_count = reasons.len();
-            if !level.starts_with("FORWARD") {
-                let found = new.incompatibilities_under(policy, &old);
-                reasons.extend(
-                    found
-                        .iter()
-                        .map(|why| format!("the new schema cannot read version {version}: {why}")),
-                );
-            }
-            if !level.starts_with("BACKWARD") {
-                let found = old.incompatibilities_under(policy, new);
-                reasons.extend(
-                    found
-                        .iter()
-                        .map(|why| format!("version {version} cannot read the new schema: {why}")),
-                );
-            }
-
-            // A reason can quote the fields of a referenced schema.
-            if reasons.len() > earlier_count && !self.may_read_references(stored) {
-                reasons.truncate(earlier_count);
-                reasons.push(format!(
-                    "the new schema is incompatible with version {version}, which depends on \
-                     {HIDDEN_SUBJECT}"
-                ));
-            }
-            reasons.truncate(REASONS_MAX);
+        // A reason can quote the fields of a referenced schema.
+        if !reasons.is_empty() && !self.may_read_references(stored) {
+            return Ok(vec![format!(
+                "the new schema is incompatible with version {version}, which depends on \
+                 {HIDDEN_SUBJECT}"
+            )]);
         }
         Ok(reasons)
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::candidate::{Candidate, invalid};
 use super::error::{ApiResult, Code};
 use super::read::formatted;
-use super::record::Setting;
+use super::record::{Setting, StoredVersion};
 use super::request::{Reply, Request, check_subject};
 use super::settings;
 use super::state::State;
@@ -14,17 +14,7 @@ use crate::registry::model::{SchemaText, Version, integer, split_context};
 
 pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     let subject = request.subject(state);
-    check_subject(&subject)?;
-    if split_context(&subject).1.is_empty() {
-        return Err(Code::InvalidSubject.with("the subject must not be empty"));
-    }
-    for field in ["schemaTagsToAdd", "schemaTagsToRemove"] {
-        if request.body[field].as_array().is_some_and(|tags| !tags.is_empty()) {
-            return Err(invalid(format!(
-                "'{field}' is not supported; write the tags into the schema or its metadata"
-            )));
-        }
-    }
+    check_registration(request, &subject)?;
 
     let mut live = state.versions(&subject, false);
     // A request without a schema changes only the metadata or the rules.
@@ -35,19 +25,8 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     };
     let mut candidate = Candidate::new(state, request, &subject, text)?;
 
-    // 0 means "not set". So does a negative id, but version -1 is the latest or the next.
-    let number = |field| {
-        if request.body[field].is_null() {
-            Ok(0)
-        } else {
-            integer(&request.body, field).map_err(invalid)
-        }
-    };
-    let id = number("id").map(|id| (id > 0).then_some(id))?;
-    let version = match number("version")? {
-        -1 => Some(Version::Latest),
-        number => (number > 0).then_some(Version::Number(number)),
-    };
+    let id = requested_id(request)?;
+    let version = requested_version(request)?;
     let wanted_version = match version {
         Some(Version::Latest) => live.last().map(|latest| latest.version),
         Some(Version::Number(number)) => Some(number),
@@ -59,14 +38,8 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     });
 
     let is_import = settings::effective(state, Setting::Mode, &subject)["mode"] == "IMPORT";
-    let mut existing = candidate.find_in(&live);
-    if !is_import && candidate.config_adds_metadata() {
-        existing = None;
-    }
-    if existing.is_none() && !is_import {
-        candidate.inherit();
-        existing = candidate.find_in(&live);
-    }
+    let existing =
+        if is_import { candidate.find_in(&live) } else { find_or_inherit(&mut candidate, &live) };
     if let Some(existing) = existing {
         return Reply::json(formatted(state, request, existing)?);
     }
@@ -134,6 +107,59 @@ pub fn check(state: &State, request: &Request) -> ApiResult<Reply> {
         response["messages"] = Value::from(reasons);
     }
     Reply::json(response)
+}
+
+/// Rejects an invalid subject, and the fields that this registry does not support.
+fn check_registration(request: &Request, subject: &str) -> ApiResult<()> {
+    check_subject(subject)?;
+    if split_context(subject).1.is_empty() {
+        return Err(Code::InvalidSubject.with("the subject must not be empty"));
+    }
+    for field in ["schemaTagsToAdd", "schemaTagsToRemove"] {
+        if request.body[field].as_array().is_some_and(|tags| !tags.is_empty()) {
+            return Err(invalid(format!(
+                "'{field}' is not supported; write the tags into the schema or its metadata"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the id that the request chooses. 0 and negative ids mean "not set".
+fn requested_id(request: &Request) -> ApiResult<Option<i32>> {
+    let id = integer_or_zero(request, "id")?;
+    Ok((id > 0).then_some(id))
+}
+
+/// Returns the version that the request chooses. -1 means the latest or the next.
+fn requested_version(request: &Request) -> ApiResult<Option<Version>> {
+    match integer_or_zero(request, "version")? {
+        -1 => Ok(Some(Version::Latest)),
+        number if number > 0 => Ok(Some(Version::Number(number))),
+        _ => Ok(None),
+    }
+}
+
+fn integer_or_zero(request: &Request, field: &str) -> ApiResult<i32> {
+    if request.body[field].is_null() {
+        return Ok(0);
+    }
+    integer(&request.body, field).map_err(invalid)
+}
+
+/// Finds the schema as it was sent, unless the config would add metadata or rules to it. Otherwise
+/// lets the candidate inherit them, and searches for the result.
+fn find_or_inherit<'a>(
+    candidate: &mut Candidate<'a>,
+    versions: &[&'a StoredVersion],
+) -> Option<&'a StoredVersion> {
+    if !candidate.config_adds_metadata()
+        && let Some(existing) = candidate.find_in(versions)
+    {
+        return Some(existing);
+    }
+    candidate.inherit();
+    candidate.find_in(versions)
 }
 
 fn schema_of(request: &Request) -> ApiResult<SchemaText> {

@@ -1,6 +1,7 @@
 //! Tests how the fetcher handles responses and timeouts.
 
 use super::*;
+use crate::client::consumer::preferred_replica::FOLLOWER_TIMEOUT;
 use crate::client::fake::FakeBroker;
 use crate::client::{BrokerInfo, ClientConfig, Event, PartitionInfo, TopicInfo};
 use crate::types::WallMs;

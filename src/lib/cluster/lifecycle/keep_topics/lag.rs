@@ -137,41 +137,68 @@ pub(super) fn lagging_consumers(
         let Some(offsets) = deleted.get(tp) else { continue };
         let groups = owners.remove(&(client_id, tp)).unwrap_or_default();
         fetches.order_by_key(|fetch| -fetch.received_at.0);
-
-        // Each owner accounts for one of the newest fetches. Older ones went to a former leader.
-        let running = fetches
-            .iter()
-            .enumerate()
-            .filter(|(nth, it)| *nth < groups.len() || is_running(it, now));
-        let lowest = running.map(|(_, fetch)| fetch.fetch_offset).min();
-        let newest = fetches.first().map(|fetch| fetch.fetch_offset);
         // A member that has lost the partition no longer needs its position.
         let may_resume =
             !member_ids.contains(client_id) && !client_id.ends_with(RESTORE_CONSUMER_SUFFIX);
-
-        // A fetch that ended before the wait began says nothing about a later seek.
-        let fetching_count = fetches.iter().filter(|it| it.lasts_until(started_at)).count();
-        let committed = groups.iter().filter_map(|group| commits.get(group)?.get(tp));
-        let lowest_committed = committed.map(|it| it.offset.get()).min();
-
-        let tp = tp.clone();
-        let end = offsets.end;
-        let reason = match (lowest, newest) {
-            (Some(offset), _) if offset < end => Reason::Behind { tp, offset, end },
-            (None, Some(offset)) if may_resume && offsets.contains(&offset) => {
-                Reason::Idle { tp, offset, end }
-            }
-            (_, None) => Reason::NoFetch(tp),
-            (_, Some(_)) => match lowest_committed {
-                Some(offset) if offset < end && fetching_count < groups.len() => {
-                    Reason::CommittedBehind { tp, offset, end }
-                }
-                Some(_) | None => continue,
-            },
-        };
-        lagging.insert(LaggingConsumer { client_id: client_id.to_owned(), groups, reason });
+        let reader = PartitionReader { tp, groups: &groups, fetches: &fetches, may_resume };
+        if let Some(reason) = reader.lag(offsets, commits, started_at, now) {
+            lagging.insert(LaggingConsumer { client_id: client_id.to_owned(), groups, reason });
+        }
     }
     lagging
+}
+
+/// What is known about one client id in one partition.
+struct PartitionReader<'a> {
+    tp: &'a TopicPartition,
+    /// The groups in which the client id owns the partition.
+    groups: &'a [String],
+    /// Its last fetch on each connection, newest first.
+    fetches: &'a [&'a ConsumerFetch],
+    /// Whether it may continue from its position after it has stopped fetching.
+    may_resume: bool,
+}
+
+impl PartitionReader<'_> {
+    /// Returns why the client may still need the `deleted` offsets, or `None` if it does not.
+    fn lag(
+        &self,
+        deleted: &Range<i64>,
+        commits: &Commits,
+        started_at: WallMs,
+        now: WallMs,
+    ) -> Option<Reason> {
+        let tp = self.tp.clone();
+        let end = deleted.end;
+        let Some(newest) = self.fetches.first() else { return Some(Reason::NoFetch(tp)) };
+        match self.lowest_running_offset(now) {
+            Some(offset) if offset < end => return Some(Reason::Behind { tp, offset, end }),
+            None if self.may_resume && deleted.contains(&newest.fetch_offset) => {
+                return Some(Reason::Idle { tp, offset: newest.fetch_offset, end });
+            }
+            Some(_) | None => (),
+        }
+
+        // A fetch that ended before the wait began says nothing about a later seek.
+        let fetching_count = self.fetches.iter().filter(|it| it.lasts_until(started_at)).count();
+        let committed = self.groups.iter().filter_map(|group| commits.get(group)?.get(self.tp));
+        let offset = committed.map(|it| it.offset.get()).min()?;
+        if offset < end && fetching_count < self.groups.len() {
+            return Some(Reason::CommittedBehind { tp, offset, end });
+        }
+        None
+    }
+
+    /// Returns the lowest fetch offset of the consumers that own the partition or still fetch it.
+    fn lowest_running_offset(&self, now: WallMs) -> Option<i64> {
+        // Each owner accounts for one of the newest fetches. Older ones went to a former leader.
+        self.fetches
+            .iter()
+            .enumerate()
+            .filter(|(nth, fetch)| *nth < self.groups.len() || is_running(fetch, now))
+            .map(|(_, fetch)| fetch.fetch_offset)
+            .min()
+    }
 }
 
 fn is_running(fetch: &ConsumerFetch, now: WallMs) -> bool {
