@@ -63,23 +63,7 @@ pub fn begin(
             let ids = loaded.into_iter().map(u64::cast_signed).collect();
             Ok(responder.send_unthrottled(cx, &LoadFaultsResponse { ids }, &[], out))
         }
-        Api::Trace => {
-            let TraceRequest { filter, shows_all, max_wait_ms } = responder.decode(cx, body)?;
-            if connection.trace.is_none() {
-                let filter = serde_json::from_str::<FaultSpec>(&filter)
-                    .ok()
-                    .and_then(|spec| spec.filter().ok())
-                    .ok_or(Close)?;
-                connection.trace = cx.node.interceptor.attach(filter, shows_all);
-            }
-            let trace = Arc::clone(&connection.trace.as_ref().ok_or(Close)?.trace);
-            let cx = cx.clone();
-            let wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
-            Ok(Reply::Pending(Box::pin(async move {
-                let response = trace.take(wait).await;
-                Ok(encode(&cx, responder, &response))
-            })))
-        }
+        Api::Trace => poll_trace(cx, responder, responder.decode(cx, body)?, connection),
         Api::DescribeFetches => {
             let DescribeFetchesRequest { group } = responder.decode(cx, body)?;
             let history = cx.node.fetch_history.as_ref().ok_or(Close)?;
@@ -152,6 +136,30 @@ pub fn begin(
         }
         _ => Err(Close),
     }
+}
+
+/// Waits for the next entries of the connection's trace. The first request attaches the trace, so
+/// only its filter counts.
+fn poll_trace(
+    cx: &Arc<Context>,
+    responder: Responder,
+    request: TraceRequest,
+    connection: &mut WriteCoalescer,
+) -> Result<Reply, Close> {
+    let TraceRequest { filter, shows_all, max_wait_ms } = request;
+    if connection.trace.is_none() {
+        let spec = serde_json::from_str::<FaultSpec>(&filter).map_err(|_| Close)?;
+        let filter = spec.filter().map_err(|_| Close)?;
+        connection.trace = cx.node.interceptor.attach(filter, shows_all);
+    }
+
+    let trace = Arc::clone(&connection.trace.as_ref().ok_or(Close)?.trace);
+    let cx = cx.clone();
+    let wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
+    Ok(Reply::Pending(Box::pin(async move {
+        let response = trace.take(wait).await;
+        Ok(encode(&cx, responder, &response))
+    })))
 }
 
 /// Makes a node's request that has not started yet close its connection instead, if the node has

@@ -154,74 +154,83 @@ pub async fn alter(
     let mut results = Vec::new();
     let mut changes = Vec::new();
     let mut sent = Vec::new();
+    // The other brokers are queried at most once per request.
     let mut older_broker = None;
     for ResourceChange { resource_type, resource_name, change } in requested {
-        let allowed = authorize(cx, AclOperation::AlterConfigs, resource_type, &resource_name);
-        let checked = allowed
-            .and_then(|()| Ok((resource_to_change(cx, resource_type, &resource_name)?, change?)));
-        if let Ok((_, change)) = &checked
-            && let Err(failure) =
-                check_cordon(cx, resource_type, &resource_name, added_values(change))
-        {
-            results.push((resource_type, resource_name, Err(failure)));
-            continue;
-        }
+        let change = match validate_change(cx, resource_type, &resource_name, change) {
+            Ok(change) => change,
+            Err(failure) => {
+                results.push((resource_type, resource_name, Err(failure)));
+                continue;
+            }
+        };
 
-        if checked.as_ref().is_ok_and(|(_, change)| sets_dead_letter_topic(change)) {
+        if sets_dead_letter_topic(&change.change) {
             if older_broker.is_none() {
                 older_broker = Some(cx.node.share_service.broker_without_dead_letters().await);
             }
             // As both coordinator and leader, that broker would archive records without dead
             // letters, and no other could prevent it.
             if let Some(Some(id)) = older_broker {
-                let message = format!(
-                    "Broker {id} does not support dead-letter topics. Upgrade it before you set \
-                     {DEAD_LETTER_TOPIC}."
-                );
-                results.push((
-                    resource_type,
-                    resource_name,
-                    Err((ErrorCode::InvalidConfig, message)),
-                ));
+                results.push((resource_type, resource_name, Err(dead_letters_unsupported(id))));
                 continue;
             }
         }
 
-        match checked {
-            Ok((resource, change)) => {
-                sent.push((resource.clone(), (resource_type, resource_name)));
-                changes.push(ConfigChange { resource, change });
-            }
-            Err(failure) => results.push((resource_type, resource_name, Err(failure))),
-        }
+        sent.push((change.resource.clone(), (resource_type, resource_name)));
+        changes.push(change);
     }
 
     // If two names resolve to the same resource, the response uses the first.
     let names: BTreeMap<&Resource, &(i8, String)> =
         sent.iter().rev().map(|(resource, name)| (resource, name)).collect_map();
-    let named = |resource: &Resource| {
-        names
-            .get(resource)
-            .copied()
-            .cloned()
-            .expect("the controller returns only requested resources")
-    };
-    match cx.node.controller_client.control(Command::AlterConfigs { changes, validate_only }).await
-    {
+    let command = Command::AlterConfigs { changes, validate_only };
+    match cx.node.controller_client.control(command).await {
         Ok(Reply::Altered(altered)) => {
-            results.extend(altered.into_iter().map(|(resource, altered)| {
-                let (resource_type, name) = named(&resource);
-                let failure = |rejection| (to_wire::refusal(&rejection), rejection.to_string());
-                (resource_type, name, altered.map(|_| ()).map_err(failure))
-            }))
+            for (resource, result) in altered {
+                let (resource_type, name) = names
+                    .get(&resource)
+                    .copied()
+                    .cloned()
+                    .expect("the controller returns only requested resources");
+                let result = match result {
+                    Ok(_) => Ok(()),
+                    Err(rejection) => Err((to_wire::refusal(&rejection), rejection.to_string())),
+                };
+                results.push((resource_type, name, result));
+            }
         }
         Ok(other) => unreachable!("unexpected reply to AlterConfigs: {other:?}"),
-        Err(error) => results.extend(sent.iter().map(|(_, (resource_type, name))| {
-            let failure = (to_wire::control(&error), error.to_string());
-            (*resource_type, name.clone(), Err(failure))
-        })),
+        Err(error) => {
+            for (_, (resource_type, name)) in &sent {
+                let failure = (to_wire::control(&error), error.to_string());
+                results.push((*resource_type, name.clone(), Err(failure)));
+            }
+        }
     }
     results
+}
+
+/// Authorizes a change, and runs the checks that need no other node.
+fn validate_change(
+    cx: &Context,
+    resource_type: i8,
+    resource_name: &str,
+    change: Result<ConfigUpdate, Failure>,
+) -> Result<ConfigChange, Failure> {
+    authorize(cx, AclOperation::AlterConfigs, resource_type, resource_name)?;
+    let resource = resource_to_change(cx, resource_type, resource_name)?;
+    let change = change?;
+    check_cordon(cx, resource_type, resource_name, added_values(&change))?;
+    Ok(ConfigChange { resource, change })
+}
+
+fn dead_letters_unsupported(id: BrokerId) -> Failure {
+    let message = format!(
+        "Broker {id} does not support dead-letter topics. Upgrade it before you set \
+         {DEAD_LETTER_TOPIC}."
+    );
+    (ErrorCode::InvalidConfig, message)
 }
 
 /// Checks `cordoned.log.dirs` among the new `values` of a resource, if that is this broker. No

@@ -13,6 +13,7 @@ use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::reply::{Close, Reply, Responder, Resume};
 use crate::broker::drivers::txn::{InTxn, producer_error_code};
+use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::storage::partition::{Partition, WriteError, Written};
 use crate::broker::storage::partitions::Topic;
 use crate::broker::to_wire;
@@ -99,6 +100,24 @@ struct ProduceParams {
     deadline: Tick,
 }
 
+impl ProduceParams {
+    /// Fails if `acks` is invalid.
+    fn new(
+        cx: &Context,
+        version: i16,
+        request: &ProduceRequest,
+    ) -> Result<ProduceParams, ErrorCode> {
+        let began = cx.node.clock().tick();
+        Ok(ProduceParams {
+            version,
+            acks: Acks::try_from(request.acks).map_err(|_| ErrorCode::InvalidRequiredAcks)?,
+            is_transactional: request.transactional_id.is_some(),
+            began,
+            deadline: began.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0)),
+        })
+    }
+}
+
 /// Validates and appends the batches that can be handled inline. Responds immediately unless some
 /// batch has to wait.
 pub fn begin(
@@ -109,82 +128,49 @@ pub fn begin(
     coalescer: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     let version = responder.version;
-    let began = cx.node.clock().tick();
-    let deadline = began.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
-    let is_transactional = request.transactional_id.is_some();
-    let params = Acks::try_from(request.acks).ok().map(|acks| ProduceParams {
-        version,
-        acks,
-        is_transactional,
-        began,
-        deadline,
-    });
-    coalescer.expects_no_response = params.is_some_and(|params| params.acks == Acks::None);
-    let txn_denied = request
-        .transactional_id
-        .as_deref()
-        .and_then(|id| cx.may(AclOperation::Write, AclResource::Transaction(id)).err());
+    let params = ProduceParams::new(cx, version, &request);
+    coalescer.expects_no_response = params.is_ok_and(|params| params.acks == Acks::None);
+    let txn_authorized = match &request.transactional_id {
+        Some(id) => cx.may(AclOperation::Write, AclResource::Transaction(id)),
+        None => Ok(()),
+    };
+
     let mut progress =
         Progress { transactional_id: request.transactional_id, ..Progress::default() };
-    for RequestTopicData { name, topic_id, partition_data: partitions } in
-        by_topic(request.topic_data, version)
-    {
+    for requested in by_topic(request.topic_data, version) {
         let table = cx.node.partitions.table();
         let topic = if version >= TOPIC_ID_VERSION {
-            table.topic_by_id(topic_id)
+            table.topic_by_id(requested.topic_id)
         } else {
-            table.topic(&name)
+            table.topic(&requested.name)
         };
-
-        // An unknown topic id has no name to authorize.
-        let named = topic
-            .map(|topic| topic.name.as_str())
-            .or((version < TOPIC_ID_VERSION).then_some(&name));
-        let denied = txn_denied.or_else(|| {
-            named.and_then(|named| cx.may(AclOperation::Write, AclResource::Topic(named)).err())
-        });
-        let mut results = Vec::with_capacity(partitions.len());
-        for data in partitions {
-            let index = data.index;
-            let none = Bytes::new();
-            let partition_ref = (name.as_str(), topic_id, index);
-            let records = data.records.bytes().unwrap_or(&none);
-            let position = ResultPosition {
-                topic: progress.response.responses.len(),
-                partition: results.len(),
-            };
-            let injected = coalescer.injected.of_partition(&name, topic_id, index);
-            let result = match (params, injected.or(denied)) {
-                (_, Some(code)) => rejected(code),
-                (None, None) => rejected(ErrorCode::InvalidRequiredAcks),
-                (Some(params), None) => {
-                    let outcome = write(cx, params, partition_ref, topic, records, coalescer);
-                    progress.route(position, outcome, params.acks)
-                }
-            };
-            // Clients differ in the errors that they retry, and librdkafka takes the success of a
-            // later batch as proof that this one was stored.
-            if is_retriable(result.error_code) || injected.is_some() {
-                coalescer.gaps.record_rejected(partition_ref, records);
-            }
-            if let Some(code) = coalescer.injected_after_write.of_partition(&name, topic_id, index)
-            {
-                progress.injected_after_write.push((position, code));
-            }
-            results.push(ResponsePartitionResponse { index, ..result });
-        }
-
-        progress.response.responses.push(ResponseTopic {
-            name,
-            topic_id,
-            partition_responses: results,
-        });
+        let authorized = match txn_authorized {
+            Ok(()) => authorize_topic(cx, version, topic, &requested.name),
+            Err(code) => Err(code),
+        };
+        progress.write_topic(cx, authorized.and(params), topic, requested, coalescer);
     }
 
     match params {
-        Some(params) => next_step(cx, responder, params, progress, out),
-        None => Ok(responder.send(cx, progress.response.into(), out)),
+        Ok(params) => next_step(cx, responder, params, progress, out),
+        Err(_) => Ok(responder.send(cx, progress.response.into(), out)),
     }
+}
+
+/// Authorizes writes to a topic, which need not exist.
+fn authorize_topic(
+    cx: &Context,
+    version: i16,
+    topic: Option<&Arc<Topic>>,
+    requested_name: &str,
+) -> Result<(), ErrorCode> {
+    let name = match topic {
+        Some(topic) => topic.name.as_str(),
+        None if version < TOPIC_ID_VERSION => requested_name,
+        // An unknown topic id has no name to authorize.
+        None => return Ok(()),
+    };
+    cx.may(AclOperation::Write, AclResource::Topic(name))
 }
 
 /// Starts the next stage that any batch needs, or completes the request.
@@ -237,6 +223,54 @@ fn next_step(
 }
 
 impl Progress {
+    /// Appends or queues the batches of one topic, and adds the topic to the response. If `params`
+    /// is an error, it rejects every batch.
+    fn write_topic(
+        &mut self,
+        cx: &Context,
+        params: Result<ProduceParams, ErrorCode>,
+        topic: Option<&Arc<Topic>>,
+        requested: RequestTopicData,
+        coalescer: &mut WriteCoalescer,
+    ) {
+        let RequestTopicData { name, topic_id, partition_data: partitions } = requested;
+        let mut results = Vec::with_capacity(partitions.len());
+        for data in partitions {
+            let index = data.index;
+            let partition_ref = (name.as_str(), topic_id, index);
+            let no_records = Bytes::new();
+            let records = data.records.bytes().unwrap_or(&no_records);
+            let position =
+                ResultPosition { topic: self.response.responses.len(), partition: results.len() };
+
+            let injected = coalescer.injected.of_partition(&name, topic_id, index);
+            let result = match (injected, params) {
+                (Some(code), _) | (None, Err(code)) => rejected(code),
+                (None, Ok(params)) => {
+                    let outcome = write(cx, params, partition_ref, topic, records, coalescer);
+                    self.route(position, outcome, params.acks)
+                }
+            };
+
+            // Clients differ in the errors that they retry, and librdkafka takes the success of a
+            // later batch as proof that this one was stored.
+            if is_retriable(result.error_code) || injected.is_some() {
+                coalescer.gaps.record_rejected(partition_ref, records);
+            }
+            if let Some(code) = coalescer.injected_after_write.of_partition(&name, topic_id, index)
+            {
+                self.injected_after_write.push((position, code));
+            }
+            results.push(ResponsePartitionResponse { index, ..result });
+        }
+
+        self.response.responses.push(ResponseTopic {
+            name,
+            topic_id,
+            partition_responses: results,
+        });
+    }
+
     /// Queues a batch for its next stage, and returns its provisional result.
     fn route(
         &mut self,
@@ -367,39 +401,21 @@ async fn validate_offloaded(
     offloaded: OffloadedBatch,
     mut progress: Progress,
 ) -> Resume {
-    let OffloadedBatch { position, partition, records, is_large } = offloaded;
-    let check = |work_bytes_max| {
-        let own = Arc::clone(&cx);
-        let checked = records.clone();
-        let rules = partition.rules();
-        move || {
-            let began = Instant::now();
-            let valid = validate_within(
-                &checked,
-                &validation_config(params.version, &rules),
-                own.node.clock().wall(),
-                work_bytes_max,
-            );
-            if own.node.quotas.in_force() {
-                own.node.quotas.note_time(&own, began.elapsed());
-            }
-            valid.transpose()
-        }
-    };
     // Small batches have their own pool. In a shared queue, each of a request's hundreds could wait
     // for another client's large batch.
-    let mut valid = if is_large {
+    let pools = &cx.node.pools;
+    let mut valid = if offloaded.is_large {
         None
     } else {
-        cx.node.pools.overflow.run(check(INLINE_BYTES_MAX)).await.flatten()
+        validate_on(&pools.overflow, &cx, params.version, &offloaded, INLINE_BYTES_MAX).await
     };
-
     if valid.is_none() {
-        valid = cx.node.pools.cpu.run(check(usize::MAX)).await.flatten();
+        valid = validate_on(&pools.cpu, &cx, params.version, &offloaded, usize::MAX).await;
     }
 
     // The job may have finished before it was awaited, in which case this task has not yielded yet.
     tokio::task::yield_now().await;
+    let OffloadedBatch { position, partition, records, .. } = offloaded;
     Box::new(move |out, coalescer| {
         let (name, topic_id) = progress.topic_at(position);
         let partition_ref = (name.as_str(), topic_id, partition.tp().partition.get());
@@ -422,6 +438,30 @@ async fn validate_offloaded(
         progress.set_result(position, result);
         next_step(&cx, responder, params, progress, out)
     })
+}
+
+/// Validates a batch on `pool`, and charges the time to the client's quota. Returns `None` if that
+/// needs more work than `work_bytes_max`, or if the job does not complete.
+async fn validate_on(
+    pool: &BlockingPool,
+    cx: &Arc<Context>,
+    version: i16,
+    batch: &OffloadedBatch,
+    work_bytes_max: usize,
+) -> Option<Result<ValidBatch, InvalidBatch>> {
+    let cx = Arc::clone(cx);
+    let records = batch.records.clone();
+    let rules = batch.partition.rules();
+    let job = move || {
+        let began = Instant::now();
+        let config = validation_config(version, &rules);
+        let valid = validate_within(&records, &config, cx.node.clock().wall(), work_bytes_max);
+        if cx.node.quotas.in_force() {
+            cx.node.quotas.note_time(&cx, began.elapsed());
+        }
+        valid.transpose()
+    };
+    pool.run(job).await.flatten()
 }
 
 /// Verifies a transaction's first batches with its coordinator, and returns the continuation that

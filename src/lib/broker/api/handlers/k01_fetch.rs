@@ -103,10 +103,13 @@ fn reader_of(cx: &Context, request: &FetchRequest, at: Tick) -> Reader {
 }
 
 /// The result of reading all partitions once.
+#[derive(Default)]
 struct ReadAttempt {
     /// One entry per requested partition, in order.
     results: Vec<PartitionResult>,
     bytes_len: usize,
+    /// How many results have records, and so keep a file open.
+    files_count: usize,
     /// Whether there is a result that must be sent without delay.
     is_urgent: bool,
     /// Whether any partition could still receive records.
@@ -130,6 +133,12 @@ impl ReadAttempt {
             .filter(|(_, result)| matches!(result, PartitionResult::Unknown(_)))
             .map(|(i, _)| i)
             .collect()
+    }
+
+    /// Returns whether file descriptors are too scarce to read from another partition.
+    fn is_at_file_limit(&self) -> bool {
+        self.files_count + self.on_disk.len() >= FILES_WHILE_SHORT_MAX
+            && DESCRIPTORS.are_very_short()
     }
 }
 
@@ -184,12 +193,9 @@ pub fn begin(
     let reader = reader_of(cx, &request, now);
     if let Reader::Replica(FetchingFollower { id, .. }) = reader {
         cx.node.partitions.activity().record_replica_fetch(id, now);
-        // Limit the wait, so that a follower does not drop out of the ISR while it waits for
-        // `min_bytes`.
-        let wait_ms_max =
-            i32::try_from(cx.node.settings().replica_lag_ms_max / 2).unwrap_or(i32::MAX);
-        request.max_wait_ms = request.max_wait_ms.min(wait_ms_max.max(REPLICA_WAIT_MS_MIN));
+        request.max_wait_ms = request.max_wait_ms.min(replica_wait_ms_max(cx));
     }
+    let max_wait_ms = request.max_wait_ms;
 
     let recorder = match &cx.node.fetch_history {
         Some(history) if reader == Reader::Consumer && !cx.inside => {
@@ -197,50 +203,19 @@ pub fn begin(
         }
         Some(_) | None => None,
     };
-    let context = if FetchSessions::is_sessionless(&request) {
-        Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(&mut request, by_id)))
-    } else {
-        let metadata_index = cx.node.metadata.applied();
-        cx.node.with_fetch_sessions(|sessions| {
-            sessions.set_metadata_index(metadata_index);
-            sessions.open(now, &mut request, by_id)
-        })
-    };
-
-    let context = match context {
+    let context = match open_context(cx, now, &mut request, by_id) {
         Ok(context) => context,
-        Err(error) => return Ok(responder.send(cx, failed(to_wire::session(error), 0), out)),
+        Err(code) => return Ok(responder.send(cx, failed(code, 0), out)),
     };
-    // A negative limit is invalid.
-    let negative = request.max_bytes < 0
-        || context.wanted.iter().any(|(_, partition)| partition.partition_max_bytes < 0);
     let isolation = match isolation_of(request.isolation_level) {
-        Some(isolation) if !negative => isolation,
+        Some(isolation) if !has_negative_limit(&request, &context) => isolation,
         Some(_) | None => return Ok(responder.send(cx, failed_partitions(context), out)),
     };
-    let broker_max = cx.node.settings().fetch_bytes_max;
-    let broker_max =
-        cx.node.quotas.fetch_bytes_max(cx).map_or(broker_max, |quota| quota.min(broker_max));
-    let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
-    let mut fetch = Fetch {
-        cx: Arc::clone(cx),
-        version,
-        context,
-        bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
-        bytes_max,
-        is_over_quota: false,
-        isolation,
-        loads_count: 0,
-        is_confirmed: None,
-        injected: std::mem::take(&mut connection.injected),
-        reader,
-        rack: (version >= ANY_REPLICA_VERSION
-            && !request.rack_id.is_empty()
-            && cx.node.settings().rack_aware)
-            .then_some(request.rack_id),
-    };
+
+    let mut fetch = Fetch::new(cx, version, request, context, isolation, reader);
+    fetch.injected = std::mem::take(&mut connection.injected);
     if let Reader::Replica(FetchingFollower { id, .. }) = fetch.reader
-        && request.max_wait_ms == 0
+        && max_wait_ms == 0
     {
         cx.node.partitions.replication().parked.release(id);
     }
@@ -253,20 +228,13 @@ pub fn begin(
         recorder.record(&fetch, &attempt, connection);
     }
 
-    let waits = request.max_wait_ms > 0
-        && attempt.may_get_records
-        && !attempt.is_urgent
-        && attempt.bytes_len < fetch.bytes_min;
+    let waits = max_wait_ms > 0 && fetch.should_wait(&attempt);
     let barrier = fetch.barrier(&table, &attempt);
     if !waits && attempt.on_disk.is_empty() && barrier.is_none() && !attempt.needs_confirmation {
-        return Ok(responder.send(cx, fetch.answer(attempt), out));
+        return Ok(responder.send(cx, fetch.into_response(attempt), out));
     }
 
-    // A client must not receive records long after its SASL session has expired.
-    let session_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
-    let deadline = now.plus_ms(
-        u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms.unwrap_or(u64::MAX)),
-    );
+    let deadline = now.plus_ms(wait_ms(cx, max_wait_ms));
     let cx = Arc::clone(cx);
     let unknown = attempt.unknown();
     let late_faults = connection.late_faults.take();
@@ -277,6 +245,45 @@ pub fn begin(
         let responder = responder.with_late_faults(late_faults.as_deref());
         Ok(responder.encode(&cx, response))
     })))
+}
+
+/// Returns the longest wait for a follower, which must not drop out of the ISR while it waits for
+/// `min_bytes`.
+fn replica_wait_ms_max(cx: &Context) -> i32 {
+    let half_lag_ms = i32::try_from(cx.node.settings().replica_lag_ms_max / 2).unwrap_or(i32::MAX);
+    half_lag_ms.max(REPLICA_WAIT_MS_MIN)
+}
+
+/// Returns how long a fetch may be delayed. A client must not receive records long after its SASL
+/// session has expired.
+fn wait_ms(cx: &Context, max_wait_ms: i32) -> u64 {
+    let session_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
+    u64::try_from(max_wait_ms).unwrap_or(0).min(session_ms.unwrap_or(u64::MAX))
+}
+
+/// Takes the partitions out of `request`, and applies them to its session if it has one (KIP-227).
+fn open_context(
+    cx: &Context,
+    now: Tick,
+    request: &mut FetchRequest,
+    by_id: bool,
+) -> Result<FetchContext, ErrorCode> {
+    if FetchSessions::is_sessionless(request) {
+        let partitions = FetchSessions::wanted(request, by_id);
+        return Ok(FetchContext::whole(FetchKind::Sessionless, partitions));
+    }
+
+    let metadata_index = cx.node.metadata.applied();
+    let opened = cx.node.with_fetch_sessions(|sessions| {
+        sessions.set_metadata_index(metadata_index);
+        sessions.open(now, request, by_id)
+    });
+    opened.map_err(to_wire::session)
+}
+
+fn has_negative_limit(request: &FetchRequest, context: &FetchContext) -> bool {
+    request.max_bytes < 0
+        || context.wanted.iter().any(|(_, partition)| partition.partition_max_bytes < 0)
 }
 
 /// Whether a reader's offset or leader epoch is beyond this replica's log.
@@ -349,6 +356,40 @@ fn push_partition(results: &mut Vec<ResponseTopic>, topic: TopicRef, result: Res
 }
 
 impl Fetch {
+    /// Creates a fetch whose size limit is the lowest of the request's, the broker's and the
+    /// quota's.
+    fn new(
+        cx: &Arc<Context>,
+        version: i16,
+        request: FetchRequest,
+        context: FetchContext,
+        isolation: Isolation,
+        reader: Reader,
+    ) -> Fetch {
+        let mut bytes_max =
+            usize::try_from(request.max_bytes).unwrap_or(0).min(cx.node.settings().fetch_bytes_max);
+        if let Some(quota_bytes) = cx.node.quotas.fetch_bytes_max(cx) {
+            bytes_max = bytes_max.min(quota_bytes);
+        }
+        let may_redirect = version >= ANY_REPLICA_VERSION
+            && !request.rack_id.is_empty()
+            && cx.node.settings().rack_aware;
+        Fetch {
+            cx: Arc::clone(cx),
+            version,
+            context,
+            bytes_min: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes_max),
+            bytes_max,
+            is_over_quota: false,
+            isolation,
+            reader,
+            rack: may_redirect.then_some(request.rack_id),
+            loads_count: 0,
+            injected: InjectedErrors::default(),
+            is_confirmed: None,
+        }
+    }
+
     /// Authorizes and looks up a partition. Returns its error result if this node has no replica or
     /// access is denied.
     fn find<'a>(
@@ -411,80 +452,90 @@ impl Fetch {
     /// Reads each partition once, in order, within the byte limits.
     fn attempt(&self, table: &Table) -> ReadAttempt {
         let partitions = &self.context.wanted;
-        let results = Vec::with_capacity(partitions.len());
-        let may_get_records = self.context.round.as_ref().is_some_and(|round| round.has_idle);
         let mut attempt = ReadAttempt {
-            results,
-            bytes_len: 0,
-            is_urgent: false,
-            may_get_records,
-            throttled_len: 0,
-            on_disk: Vec::new(),
-            on_disk_len: 0,
-            needs_confirmation: false,
+            results: Vec::with_capacity(partitions.len()),
+            may_get_records: self.context.round.as_ref().is_some_and(|round| round.has_idle),
+            ..ReadAttempt::default()
         };
 
-        let throttle = self.throttle();
-        let mut files_count = 0;
+        let leader_throttle = self.throttle();
         for (topic, requested) in partitions {
-            let mut is_throttled = false;
-            let result = match self.find(table, topic, requested.partition) {
+            let partition = match self.find(table, topic, requested.partition) {
+                Ok(partition) => partition,
                 Err(result) => {
                     // Let a follower retry soon. The topic is probably new, and this node is about
                     // to learn of it.
                     attempt.is_urgent |=
                         matches!(self.reader, Reader::Replica(_)) || !self.injected.0.is_empty();
-                    result
-                }
-                Ok(partition) => {
-                    attempt.may_get_records = true;
-                    let mut params = self.read_params(requested, attempt.bytes_len);
-                    is_throttled = throttle.as_ref().is_some_and(|throttle| {
-                        partition.is_throttled(self.cx.node.id(), throttle.follower)
-                    });
-                    let is_held_back = is_throttled
-                        && throttle.as_ref().is_some_and(|throttle| throttle.is_exceeded);
-                    if is_held_back
-                        || (files_count + attempt.on_disk.len() >= FILES_WHILE_SHORT_MAX
-                            && DESCRIPTORS.are_very_short())
-                    {
-                        params.bytes_max = 0;
-                        params.first_batch_always = false;
-                    }
-                    let report = CompactionReport::decode(requested.replica_directory_id);
-                    match self.attempt_read(partition, params, report, &mut attempt) {
-                        Ok((fetched, compaction)) => {
-                            self.result_of(partition, requested, fetched, compaction)
-                        }
-                        Err(error) => PartitionResult::Failed(error),
-                    }
+                    self.add_result(&mut attempt, requested, result, false);
+                    continue;
                 }
             };
-            match &result {
-                PartitionResult::Unknown(_) => (),
-                PartitionResult::Failed(_) | PartitionResult::Redirected(..) => {
-                    attempt.is_urgent = true
-                }
-                PartitionResult::Read(fetched, _) => {
-                    attempt.is_urgent |=
-                        fetched.diverging.is_some() || self.is_behind_start(requested, fetched);
-                    // Waiting would not make the response larger.
-                    attempt.is_urgent |= fetched.has_more && !is_throttled;
-                    let bytes_len = fetched.slice.as_ref().map_or(0, |slice| slice.bytes_len);
-                    files_count += usize::from(fetched.slice.is_some());
-                    // Count aborted transactions too. One small batch may overlap a thousand of
-                    // them, and a request may name it many times.
-                    attempt.bytes_len += bytes_len
-                        + fetched
-                            .aborted
-                            .as_ref()
-                            .map_or(0, |aborted| aborted.len() * ABORTED_BYTES);
-                    attempt.throttled_len += if is_throttled { bytes_len } else { 0 };
-                }
+            attempt.may_get_records = true;
+
+            let mut params = self.read_params(requested, attempt.bytes_len);
+            let mut is_throttled = false;
+            let mut is_held_back = false;
+            if let Some(throttle) = &leader_throttle {
+                is_throttled = partition.is_throttled(self.cx.node.id(), throttle.follower);
+                is_held_back = is_throttled && throttle.is_exceeded;
             }
-            attempt.results.push(result);
+            if is_held_back || attempt.is_at_file_limit() {
+                // The read returns only the partition's offsets.
+                params.bytes_max = 0;
+                params.first_batch_always = false;
+            }
+
+            let report = CompactionReport::decode(requested.replica_directory_id);
+            let result = match self.attempt_read(partition, params, report, &mut attempt) {
+                Ok((fetched, compaction)) => {
+                    self.result_of(partition, requested, fetched, compaction)
+                }
+                Err(error) => PartitionResult::Failed(error),
+            };
+            self.add_result(&mut attempt, requested, result, is_throttled);
         }
         attempt
+    }
+
+    /// Adds a partition's result to `attempt`, and counts it against the limits.
+    fn add_result(
+        &self,
+        attempt: &mut ReadAttempt,
+        requested: &RequestPartition,
+        result: PartitionResult,
+        is_throttled: bool,
+    ) {
+        match &result {
+            PartitionResult::Unknown(_) => (),
+            PartitionResult::Failed(_) | PartitionResult::Redirected(..) => {
+                attempt.is_urgent = true
+            }
+            PartitionResult::Read(fetched, _) => {
+                attempt.is_urgent |=
+                    fetched.diverging.is_some() || self.is_behind_start(requested, fetched);
+                // Waiting would not make the response larger.
+                attempt.is_urgent |= fetched.has_more && !is_throttled;
+                if let Some(slice) = &fetched.slice {
+                    attempt.files_count += 1;
+                    attempt.bytes_len += slice.bytes_len;
+                    if is_throttled {
+                        attempt.throttled_len += slice.bytes_len;
+                    }
+                }
+                // Count aborted transactions too. One small batch may overlap a thousand of them,
+                // and a request may name it many times.
+                if let Some(aborted) = &fetched.aborted {
+                    attempt.bytes_len += aborted.len() * ABORTED_BYTES;
+                }
+            }
+        }
+        attempt.results.push(result);
+    }
+
+    /// Returns whether the attempt has too little data, and waiting could add more.
+    fn should_wait(&self, attempt: &ReadAttempt) -> bool {
+        attempt.may_get_records && !attempt.is_urgent && attempt.bytes_len < self.bytes_min
     }
 
     /// Returns the syncs to wait for, so that a consumer does not take a partition to end before
@@ -682,11 +733,10 @@ impl Fetch {
         mut unknown: BTreeSet<usize>,
         late_faults: Option<&LateFaults>,
     ) -> WithRecords<FetchResponse> {
-        let waiter = self
-            .context
-            .round
-            .as_ref()
-            .map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
+        let waiter = match &self.context.round {
+            Some(round) => Arc::clone(&round.waiter),
+            None => Arc::default(),
+        };
         let cx = Arc::clone(&self.cx);
         let mut parked = None;
         if let Reader::Replica(follower) = &mut self.reader {
@@ -696,36 +746,22 @@ impl Fetch {
 
         let _watch =
             if self.context.round.is_none() { Some(self.watch_all(&waiter)) } else { None };
-        let timer = tokio::time::sleep(Duration::from_millis(
-            deadline.ms_since(self.cx.node.clock().tick()),
-        ));
-        let mut timer = std::pin::pin!(timer);
+        let remaining = Duration::from_millis(deadline.ms_since(cx.node.clock().tick()));
+        let mut timer = std::pin::pin!(tokio::time::sleep(remaining));
         let mut was_woken = false;
         loop {
             if let Some(late_faults) = late_faults {
                 self.injected.0.extend(late_faults.take_errors(&waiter).0);
             }
 
-            let FetchContext { round, wanted: partitions, .. } = &mut self.context;
-            let may_wait = match round {
-                Some(round) => {
-                    cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, partitions))
-                }
-                None => true,
-            };
-
+            let may_wait = self.add_changed_partitions();
             self.check_quota();
             // The watches were registered before this attempt, so no later change is missed.
             let attempt = self.attempt(&self.cx.node.partitions.table());
             if !attempt.on_disk.is_empty() {
                 // If loading keeps failing, the last attempt reads the disk itself and reports the
                 // error.
-                spawn_blocking_isolated("a disk read", move || {
-                    for missing in &attempt.on_disk {
-                        let _ = missing.load();
-                    }
-                })
-                .await;
+                load_into_page_cache(attempt.on_disk).await;
                 self.loads_count += 1;
                 continue;
             }
@@ -739,18 +775,18 @@ impl Fetch {
             let is_released = !may_wait || parked.as_ref().is_some_and(ParkedFetch::is_released);
             // Respond at once if a partition has become unknown. A consumer that misses a deletion
             // would continue at the same offset in a new topic of that name.
-            let before = std::mem::replace(&mut unknown, attempt.unknown());
-            let is_costly =
+            let unknown_before = std::mem::replace(&mut unknown, attempt.unknown());
+            let has_lost_partition = !unknown.is_subset(&unknown_before);
+            let is_reread_expensive =
                 was_woken && parked.is_some() && attempt.results.len() > REREAD_PARTITIONS_MAX;
-            let is_urgent = attempt.is_urgent || is_costly || !unknown.is_subset(&before);
-            if !attempt.may_get_records
-                || is_urgent
-                || attempt.bytes_len >= self.bytes_min
+            if !self.should_wait(&attempt)
+                || has_lost_partition
+                || is_reread_expensive
                 || timer.is_elapsed()
                 || is_released
             {
                 drop(parked);
-                return self.answer(attempt);
+                return self.into_response(attempt);
             }
 
             // Release its open files during the wait.
@@ -762,43 +798,47 @@ impl Fetch {
         }
     }
 
-    fn answer(self, attempt: ReadAttempt) -> WithRecords<FetchResponse> {
-        if attempt.throttled_len > 0
-            && let Some(rate) = self.cx.node.settings().leader_throttle_rate
+    /// Adds the session's idle partitions that have changed. Returns whether the fetch may keep
+    /// waiting.
+    fn add_changed_partitions(&mut self) -> bool {
+        let FetchContext { round, wanted: partitions, .. } = &mut self.context;
+        let Some(round) = round else { return true };
+        self.cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, partitions))
+    }
+
+    /// Counts the throttled bytes of a response against the leader's replication throttle.
+    fn charge_throttle(&self, throttled_len: usize) {
+        let node = &self.cx.node;
+        if throttled_len > 0
+            && let Some(rate) = node.settings().leader_throttle_rate
         {
-            self.cx.node.partitions.replication().given.take(
-                self.cx.node.clock().tick(),
-                rate,
-                attempt.throttled_len,
-            );
+            node.partitions.replication().given.take(node.clock().tick(), rate, throttled_len);
         }
+    }
+
+    /// Builds the response from the last attempt, and updates the session.
+    fn into_response(self, attempt: ReadAttempt) -> WithRecords<FetchResponse> {
+        self.charge_throttle(attempt.throttled_len);
 
         let FetchContext { kind, wanted: partitions, round } = self.context;
         let round = round.map(|round| {
             (round, attempt.results.iter().map(PartitionResult::is_drained).collect::<Vec<_>>())
         });
-        let mut slices = Vec::new();
-        let mut copied = 0;
+        let mut records = RecordsCollector { cx: &self.cx, slices: Vec::new(), copied_len: 0 };
         let mut results = Vec::with_capacity(partitions.len());
         let mut leaders = BTreeSet::new();
-        let mut records_of =
-            |slice: FileSlice| match response_records(&slice, &mut slices, &mut copied) {
-                Ok(records) => Some(records),
-                Err(error) => {
-                    self.cx.node.partitions.faults().send_failed(&slice, error);
-                    None
-                }
-            };
         for ((topic, requested), result) in partitions.iter().zip(attempt.results) {
-            let answer =
-                partition_response(self.version, requested.partition, result, &mut records_of);
-            leaders.extend(BrokerId::new(answer.current_leader.leader_id));
-            results.push((topic.clone(), answer));
+            let response =
+                partition_response(self.version, requested.partition, result, &mut records);
+            if let Some(leader) = BrokerId::new(response.current_leader.leader_id) {
+                leaders.insert(leader);
+            }
+            results.push((topic.clone(), response));
         }
 
         let session_id = match kind {
             FetchKind::Sessionless => 0,
-            _ => {
+            FetchKind::Full | FetchKind::Incremental { .. } => {
                 let now = self.cx.node.clock().tick();
                 let by_replica = matches!(self.reader, Reader::Replica(_));
                 self.cx.node.with_fetch_sessions(|sessions| {
@@ -812,8 +852,8 @@ impl Fetch {
         };
 
         let mut responses = Vec::new();
-        for (topic, answer) in results {
-            push_partition(&mut responses, topic, answer);
+        for (topic, response) in results {
+            push_partition(&mut responses, topic, response);
         }
 
         let node_endpoints = leader_endpoints(&self.cx, &leaders, |node_id, host, port, rack| {
@@ -821,8 +861,41 @@ impl Fetch {
         });
         let response =
             FetchResponse { session_id, responses, node_endpoints, ..FetchResponse::default() };
-        WithRecords { response, slices, copied_len: copied }
+        WithRecords { response, slices: records.slices, copied_len: records.copied_len }
     }
+}
+
+/// Collects the records of one response.
+struct RecordsCollector<'a> {
+    cx: &'a Context,
+    /// The file regions that the connection sends.
+    slices: Vec<FileSlice>,
+    /// The size of the records that were copied into the response.
+    copied_len: usize,
+}
+
+impl RecordsCollector<'_> {
+    /// Returns the `records` field for a slice. If the slice is unreadable, reports that and
+    /// returns `None`.
+    fn add(&mut self, slice: FileSlice) -> Option<Records> {
+        match response_records(&slice, &mut self.slices, &mut self.copied_len) {
+            Ok(records) => Some(records),
+            Err(error) => {
+                self.cx.node.partitions.faults().send_failed(&slice, error);
+                None
+            }
+        }
+    }
+}
+
+/// Reads the data on a blocking thread, and ignores errors.
+async fn load_into_page_cache(on_disk: Vec<Uncached>) {
+    spawn_blocking_isolated("a disk read", move || {
+        for missing in &on_disk {
+            let _ = missing.load();
+        }
+    })
+    .await;
 }
 
 /// Removes duplicates, so that a partition that a request names many times wakes it only once.
@@ -837,34 +910,34 @@ fn partition_response(
     version: i16,
     index: i32,
     result: PartitionResult,
-    records_of: &mut impl FnMut(FileSlice) -> Option<Records>,
+    collector: &mut RecordsCollector<'_>,
 ) -> ResponsePartition {
-    let (fetched, compaction) = match result {
+    match result {
         // Kafka sends an empty list here and null for other errors. Both mean none.
-        PartitionResult::Unknown(code) => {
-            return ResponsePartition {
-                aborted_transactions: Some(Vec::new()),
-                ..error_partition(index, code)
-            };
+        PartitionResult::Unknown(code) => ResponsePartition {
+            aborted_transactions: Some(Vec::new()),
+            ..error_partition(index, code)
+        },
+        PartitionResult::Failed(error) => failed_partition(version, index, &error),
+        PartitionResult::Read(fetched, compaction) => {
+            fetched_partition(index, *fetched, compaction, collector)
         }
-        PartitionResult::Failed(error) => return failed_partition(version, index, &error),
-        PartitionResult::Read(fetched, compaction) => (fetched, compaction),
-        PartitionResult::Redirected(fetched, preferred_replica) => {
-            let response = partition_response(
-                version,
-                index,
-                PartitionResult::Read(fetched, None),
-                records_of,
-            );
-            return ResponsePartition {
-                preferred_read_replica: preferred_replica.get(),
-                ..response
-            };
-        }
-    };
+        PartitionResult::Redirected(fetched, preferred_replica) => ResponsePartition {
+            preferred_read_replica: preferred_replica.get(),
+            ..fetched_partition(index, *fetched, None, collector)
+        },
+    }
+}
 
+/// Builds the response for a successful read.
+fn fetched_partition(
+    index: i32,
+    fetched: FetchResult,
+    compaction: Option<LeaderCompaction>,
+    collector: &mut RecordsCollector<'_>,
+) -> ResponsePartition {
     let records = match fetched.slice {
-        Some(slice) => records_of(slice),
+        Some(slice) => collector.add(slice),
         None => Some(Records::EMPTY),
     };
     let Some(records) = records else {
@@ -880,16 +953,17 @@ fn partition_response(
             })
             .collect()
     });
+    let diverging_epoch = match fetched.diverging {
+        Some((epoch, end)) => ResponseDivergingEpoch { epoch: epoch.get(), end_offset: end.get() },
+        None => ResponseDivergingEpoch::default(),
+    };
     ResponsePartition {
         partition_index: index,
         high_watermark: fetched.high_watermark.get(),
         last_stable_offset: fetched.last_stable.get(),
         log_start_offset: fetched.log_start.get(),
         aborted_transactions: aborted,
-        diverging_epoch: fetched.diverging.map_or_else(
-            ResponseDivergingEpoch::default,
-            |(epoch, end)| ResponseDivergingEpoch { epoch: epoch.get(), end_offset: end.get() },
-        ),
+        diverging_epoch,
         snapshot_id: compaction.map(LeaderCompaction::encode).unwrap_or_default(),
         records,
         ..ResponsePartition::default()

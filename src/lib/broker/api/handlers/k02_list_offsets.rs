@@ -8,6 +8,7 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::partition::{Isolation, Partition, PartitionReadError, ReadBarrier};
+use crate::broker::storage::partitions::Table;
 use crate::broker::to_wire;
 use crate::log::TimedOffset;
 use crate::types::{LeaderEpoch, Offset, WallMs};
@@ -56,41 +57,20 @@ impl OffsetQuery {
 /// The timestamp, offset and leader epoch that a lookup found.
 type LookupResult = Option<(Option<i64>, Offset, Option<LeaderEpoch>)>;
 
+/// A partition index and a topic name. The index comes first, because it is cheaper to compare than
+/// a long name.
+type PartitionKey<'a> = (i32, &'a str);
+
 /// Returns one result per partition. A partition that is named twice gets INVALID_REQUEST.
 pub async fn handle(
     cx: &Context,
     version: i16,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
-    let visibility = if cx.peer.is_some_and(|peer| peer.get() == request.replica_id) {
-        Visibility::Follower
-    } else if request.replica_id == DEBUGGING_REPLICA_ID {
-        Visibility::Debugger
-    } else if request.isolation_level == 1 {
-        Visibility::Client(Isolation::Committed)
-    } else {
-        Visibility::Client(Isolation::Uncommitted)
-    };
-
-    let mut once = BTreeSet::new();
-    let mut twice = BTreeSet::new();
-    for topic in &request.topics {
-        for partition in &topic.partitions {
-            // The index comes first, because it is cheaper to compare than a long name.
-            let key = (partition.partition_index, topic.name.as_str());
-            if !once.insert(key) {
-                twice.insert(key);
-            }
-        }
-    }
-
-    let mut barrier = ReadBarrier::default();
+    let visibility = Visibility::of(cx, &request);
+    let (distinct, repeated) = partition_keys(&request);
     let table = cx.node.partitions.table();
-    for (index, name) in &once {
-        if let Some(partition) = table.topic(name).and_then(|topic| topic.partition(*index)) {
-            barrier.add(partition);
-        }
-    }
+    let barrier = read_barrier(&table, &distinct);
     let is_synced = matches!(visibility, Visibility::Follower) || barrier.pass().await;
 
     let mut reported = BTreeSet::new();
@@ -106,34 +86,22 @@ pub async fn handle(
             }
 
             let key = (index, topic.name.as_str());
-            if twice.contains(&key) {
+            if repeated.contains(&key) {
                 if reported.insert(key) {
                     partitions.push(failed(index, ErrorCode::InvalidRequest));
                 }
                 continue;
             }
 
-            let partition = cx
-                .node
-                .partitions
-                .table()
-                .topic(&topic.name)
-                .and_then(|topic| topic.partition(index))
-                .cloned();
-            let result = match partition {
+            let result = match find_replica(cx, &topic.name, index) {
                 // The disk hangs, so the offsets would leave out acknowledged records.
-                Some(partition) if !is_synced && partition.synced().is_some() => {
+                Ok(partition) if !is_synced && partition.synced().is_some() => {
                     failed(index, ErrorCode::LeaderNotAvailable)
                 }
-                Some(partition) => {
+                Ok(partition) => {
                     list_partition(cx, partition, requested, version, visibility).await
                 }
-                None => {
-                    let table = cx.node.partitions.table();
-                    let code =
-                        cx.node.metadata.missing_replica_error(table.topic(&topic.name), index);
-                    failed(index, code)
-                }
+                Err(code) => failed(index, code),
             };
             partitions.push(result);
         }
@@ -154,6 +122,58 @@ enum Visibility {
     Follower,
     /// A debugging client sees the whole log of any replica.
     Debugger,
+}
+
+impl Visibility {
+    fn of(cx: &Context, request: &ListOffsetsRequest) -> Visibility {
+        if cx.peer.is_some_and(|peer| peer.get() == request.replica_id) {
+            Visibility::Follower
+        } else if request.replica_id == DEBUGGING_REPLICA_ID {
+            Visibility::Debugger
+        } else if request.isolation_level == 1 {
+            Visibility::Client(Isolation::Committed)
+        } else {
+            Visibility::Client(Isolation::Uncommitted)
+        }
+    }
+}
+
+/// Returns all partitions of a request, and those that it names more than once.
+fn partition_keys(
+    request: &ListOffsetsRequest,
+) -> (BTreeSet<PartitionKey<'_>>, BTreeSet<PartitionKey<'_>>) {
+    let mut distinct = BTreeSet::new();
+    let mut repeated = BTreeSet::new();
+    for topic in &request.topics {
+        for partition in &topic.partitions {
+            let key = (partition.partition_index, topic.name.as_str());
+            if !distinct.insert(key) {
+                repeated.insert(key);
+            }
+        }
+    }
+    (distinct, repeated)
+}
+
+/// Returns the syncs to wait for, so that the offsets include all acknowledged records.
+fn read_barrier(table: &Table, partitions: &BTreeSet<PartitionKey<'_>>) -> ReadBarrier {
+    let mut barrier = ReadBarrier::default();
+    for (index, name) in partitions {
+        if let Some(partition) = table.topic(name).and_then(|topic| topic.partition(*index)) {
+            barrier.add(partition);
+        }
+    }
+    barrier
+}
+
+/// Looks up this node's replica in the current table, which may have changed during a wait.
+fn find_replica(cx: &Context, name: &str, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    let table = cx.node.partitions.table();
+    if let Some(partition) = table.topic(name).and_then(|topic| topic.partition(index)) {
+        return Ok(Arc::clone(partition));
+    }
+    let table = cx.node.partitions.table();
+    Err(cx.node.metadata.missing_replica_error(table.topic(name), index))
 }
 
 async fn list_partition(

@@ -46,70 +46,13 @@ enum RequestedTopics {
 /// it when it retries.
 pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> MetadataResponse {
     let image = image_after_failover(cx).await;
-    let with_operations = |name: &str, mut topic: ResponseTopic| {
-        if request.include_topic_authorized_operations {
-            topic.topic_authorized_operations = cx.operations(AclResource::Topic(name));
-        }
-        topic
-    };
-
-    let unreachable: Vec<BrokerId> = image
-        .brokers()
-        .map(|broker| broker.id)
-        .filter(|id| cx.address_of(*id, &image).is_none())
-        .collect();
-
-    // Older clients do not know the code, and would not retry.
-    let not_found = if version < NOT_FOUND_FROM {
-        ErrorCode::LeaderNotAvailable
-    } else {
-        ErrorCode::ListenerNotFound
-    };
-
-    let describe = |topic: &Topic| {
-        with_operations(topic.name.as_str(), describe_topic(&image, topic, &unreachable, not_found))
-    };
-    let may_describe = |name: &str| cx.may(AclOperation::Describe, AclResource::Topic(name));
-    let creates = (version < CREATION_FLAG_FROM || request.allow_auto_topic_creation)
+    let describer = TopicDescriber::new(cx, &image, version, &request);
+    let auto_creates = (version < CREATION_FLAG_FROM || request.allow_auto_topic_creation)
         && cx.node.settings().auto_create_topics;
     let topics = match requested_topics(version, request.topics) {
-        // A listing omits the topics that the client may not describe.
-        RequestedTopics::All => image
-            .topics()
-            .filter(|topic| {
-                cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
-            })
-            .map(|topic| describe(topic))
-            .collect(),
-        RequestedTopics::Names(names) => {
-            let mut new = Vec::new();
-            let mut results = Vec::with_capacity(names.len());
-            for name in &names {
-                let result = match (may_describe(name), image.topic(name)) {
-                    (Err(code), _) => failed(code, Some(name), Uuid::ZERO),
-                    (Ok(()), Some(topic)) => describe(topic),
-                    (Ok(()), None) if !creates => with_operations(name, unknown(name)),
-                    (Ok(()), None) => match may_create(cx, name) {
-                        Err(code) => failed(code, Some(name), Uuid::ZERO),
-                        Ok(()) => {
-                            new.push(name.as_str());
-                            with_operations(name, unknown(name))
-                        }
-                    },
-                };
-                results.push(result);
-            }
-            create(cx, new).await;
-            results
-        }
-        RequestedTopics::Ids(ids) => {
-            let results = ids.iter().map(|id| match image.topic_by_id(*id) {
-                None => failed(ErrorCode::UnknownTopicId, None, *id),
-                Some(topic) => may_describe(topic.name.as_str())
-                    .map_or_else(|code| failed(code, None, *id), |()| describe(topic)),
-            });
-            results.collect()
-        }
+        RequestedTopics::All => describer.all(),
+        RequestedTopics::Names(names) => describer.by_names(&names, auto_creates).await,
+        RequestedTopics::Ids(ids) => ids.iter().map(|id| describer.by_id(*id)).collect(),
         RequestedTopics::Invalid(topics) => topics.into_iter().map(invalid_topic).collect(),
     };
 
@@ -132,6 +75,99 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
             request.include_cluster_authorized_operations,
         ),
         ..MetadataResponse::default()
+    }
+}
+
+/// Builds the topic entries of one response.
+struct TopicDescriber<'a> {
+    cx: &'a Context,
+    image: &'a ClusterImage,
+    /// The brokers that lack the client's listener.
+    unreachable: Vec<BrokerId>,
+    /// The error of a partition whose leader is one of them.
+    unreachable_error: ErrorCode,
+    includes_operations: bool,
+}
+
+impl<'a> TopicDescriber<'a> {
+    fn new(
+        cx: &'a Context,
+        image: &'a ClusterImage,
+        version: i16,
+        request: &MetadataRequest,
+    ) -> TopicDescriber<'a> {
+        let unreachable = image
+            .brokers()
+            .map(|broker| broker.id)
+            .filter(|id| cx.address_of(*id, image).is_none())
+            .collect();
+        // Older clients do not know the code, and would not retry.
+        let unreachable_error = if version < NOT_FOUND_FROM {
+            ErrorCode::LeaderNotAvailable
+        } else {
+            ErrorCode::ListenerNotFound
+        };
+        let includes_operations = request.include_topic_authorized_operations;
+        TopicDescriber { cx, image, unreachable, unreachable_error, includes_operations }
+    }
+
+    /// Describes all topics, and omits those that the client may not describe.
+    fn all(&self) -> Vec<ResponseTopic> {
+        let mut results = Vec::new();
+        for topic in self.image.topics() {
+            if self.cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str())) {
+                results.push(self.describe(topic));
+            }
+        }
+        results
+    }
+
+    /// Describes the named topics. Creates the missing ones if `auto_creates` is set.
+    async fn by_names(&self, names: &[String], auto_creates: bool) -> Vec<ResponseTopic> {
+        let mut to_create = Vec::new();
+        let mut results = Vec::with_capacity(names.len());
+        for name in names {
+            let authorized = self.cx.may(AclOperation::Describe, AclResource::Topic(name));
+            let result = match (authorized, self.image.topic(name)) {
+                (Err(code), _) => failed(code, Some(name), Uuid::ZERO),
+                (Ok(()), Some(topic)) => self.describe(topic),
+                (Ok(()), None) if !auto_creates => self.with_operations(name, unknown(name)),
+                (Ok(()), None) => match may_create(self.cx, name) {
+                    Err(code) => failed(code, Some(name), Uuid::ZERO),
+                    Ok(()) => {
+                        to_create.push(name.as_str());
+                        self.with_operations(name, unknown(name))
+                    }
+                },
+            };
+            results.push(result);
+        }
+        create(self.cx, to_create).await;
+        results
+    }
+
+    /// Describes the topic with this id. A denial does not reveal its name.
+    fn by_id(&self, id: TopicId) -> ResponseTopic {
+        let Some(topic) = self.image.topic_by_id(id) else {
+            return failed(ErrorCode::UnknownTopicId, None, id);
+        };
+        match self.cx.may(AclOperation::Describe, AclResource::Topic(topic.name.as_str())) {
+            Ok(()) => self.describe(topic),
+            Err(code) => failed(code, None, id),
+        }
+    }
+
+    fn describe(&self, topic: &Topic) -> ResponseTopic {
+        let result = describe_topic(self.image, topic, &self.unreachable, self.unreachable_error);
+        self.with_operations(topic.name.as_str(), result)
+    }
+
+    /// Adds the client's authorized operations, if it requested them.
+    fn with_operations(&self, name: &str, mut result: ResponseTopic) -> ResponseTopic {
+        if self.includes_operations {
+            result.topic_authorized_operations = self.cx.operations(AclResource::Topic(name));
+        }
+        result
     }
 }
 

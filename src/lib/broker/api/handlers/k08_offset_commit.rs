@@ -1,11 +1,14 @@
 //! Key 8, OffsetCommit: stores a group's offsets.
 
+use std::sync::Arc;
+
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::group::{CommitOffsets, MemberRef};
+use crate::broker::storage::partitions::{Table, Topic};
+use crate::group::{CommitOffsets, MemberRef, OffsetToCommit};
 use crate::wire::api::k08_offset_commit::{
-    OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic,
+    OffsetCommitRequest, OffsetCommitResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
@@ -21,45 +24,32 @@ const MISSING_GROUPS_FROM: i16 = 9;
 pub async fn handle(
     cx: &Context,
     version: i16,
-    request: OffsetCommitRequest,
+    mut request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
     let table = cx.node.partitions.table();
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut offsets = Vec::new();
     let mut positions = Vec::new();
-    let group_denied = cx.may(AclOperation::Read, AclResource::Group(&request.group_id)).err();
-    for (at, requested) in request.topics.into_iter().enumerate() {
-        let topic = if version < IDS_FROM {
-            table.topic(&requested.name)
-        } else {
-            table.topic_by_id(requested.topic_id)
+    let authorized = cx.may(AclOperation::Read, AclResource::Group(&request.group_id));
+    for (topic_position, requested) in std::mem::take(&mut request.topics).into_iter().enumerate() {
+        let topic = match authorized {
+            Ok(()) => find_topic(cx, &table, version, &requested),
+            Err(code) => Err(code),
         };
-
-        let unknown = match topic {
-            None if version >= IDS_FROM => ErrorCode::UnknownTopicId,
-            None | Some(_) => ErrorCode::UnknownTopicOrPartition,
-        };
-        let named = topic
-            .map(|topic| topic.name.as_str())
-            .or((version < IDS_FROM).then_some(&requested.name));
-        let denied = group_denied.or_else(|| {
-            named.and_then(|name| cx.may(AclOperation::Read, AclResource::Topic(name)).err())
-        });
-        let (topic, unknown) = denied.map_or((topic, unknown), |code| (None, code));
+        // The result of the commit replaces this code for each partition that exists.
+        let error_code = topic.err().unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
-        for (nth, partition) in requested.partitions.iter().enumerate() {
-            let index = partition.partition_index;
-            let metadata = partition.committed_metadata.as_deref();
-            partitions
-                .push(ResponsePartition { partition_index: index, error_code: unknown.code() });
+        for (partition_position, partition) in requested.partitions.iter().enumerate() {
+            let partition_index = partition.partition_index;
+            partitions.push(ResponsePartition { partition_index, error_code });
             if let Some(offset) = to_commit(
-                topic,
-                index,
+                topic.ok(),
+                partition_index,
                 partition.committed_offset,
                 partition.committed_leader_epoch,
-                metadata,
+                partition.committed_metadata.as_deref(),
             ) {
-                positions.push((at, nth));
+                positions.push((topic_position, partition_position));
                 offsets.push(offset);
             }
         }
@@ -73,37 +63,60 @@ pub async fn handle(
 
     if !offsets.is_empty() {
         let rejected = remove_impossible_offsets(cx, &mut offsets, &mut positions).await;
-        let whom = if cx.is_operator() {
-            MemberRef::operator(request.group_id.as_str().into())
-        } else {
-            member_identity(
-                &request.group_id,
-                &request.member_id,
-                request.group_instance_id.as_deref(),
-                request.generation_id_or_member_epoch,
-            )
-        };
-        let commit = CommitOffsets {
-            whom,
-            knows_missing_groups: version >= MISSING_GROUPS_FROM,
-            retention_ms: u64::try_from(request.retention_time_ms).ok(),
-            producer_id: None,
-            offsets,
-        };
-        let reply = cx
-            .node
-            .group_service
-            .submit(&request.group_id, |ticket| {
-                commit_event(&cx.node, ticket, commit, &mut positions)
-            })
-            .await;
-        let codes = commit_codes(reply);
+        let codes = submit_commit(cx, version, &request, offsets, &mut positions).await;
         if let Err(code) = codes {
             record_removed_member(cx, &request.group_id, &request.member_id, code);
         }
-        for ((at, nth), code) in rejected.merge(positions, codes) {
-            topics[at].partitions[nth].error_code = code.code();
+        for ((topic, partition), code) in rejected.merge(positions, codes) {
+            topics[topic].partitions[partition].error_code = code.code();
         }
     }
     OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }
+}
+
+/// Authorizes and looks up a topic. An unknown topic id has no name to authorize.
+fn find_topic<'a>(
+    cx: &Context,
+    table: &'a Table,
+    version: i16,
+    requested: &RequestTopic,
+) -> Result<&'a Arc<Topic>, ErrorCode> {
+    if version < IDS_FROM {
+        cx.may(AclOperation::Read, AclResource::Topic(&requested.name))?;
+        return table.topic(&requested.name).ok_or(ErrorCode::UnknownTopicOrPartition);
+    }
+    let topic = table.topic_by_id(requested.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+    cx.may(AclOperation::Read, AclResource::Topic(topic.name.as_str()))?;
+    Ok(topic)
+}
+
+/// Passes the offsets to the coordinator. Returns one code for each entry that remains in
+/// `positions`, or an error for all.
+async fn submit_commit(
+    cx: &Context,
+    version: i16,
+    request: &OffsetCommitRequest,
+    offsets: Vec<OffsetToCommit>,
+    positions: &mut Vec<(usize, usize)>,
+) -> Result<Vec<ErrorCode>, ErrorCode> {
+    let member = if cx.is_operator() {
+        MemberRef::operator(request.group_id.as_str().into())
+    } else {
+        member_identity(
+            &request.group_id,
+            &request.member_id,
+            request.group_instance_id.as_deref(),
+            request.generation_id_or_member_epoch,
+        )
+    };
+    let commit = CommitOffsets {
+        whom: member,
+        knows_missing_groups: version >= MISSING_GROUPS_FROM,
+        retention_ms: u64::try_from(request.retention_time_ms).ok(),
+        producer_id: None,
+        offsets,
+    };
+    let event = |ticket| commit_event(&cx.node, ticket, commit, positions);
+    let reply = cx.node.group_service.submit(&request.group_id, event).await;
+    commit_codes(reply)
 }

@@ -75,7 +75,7 @@ async fn fetch_group(
     cx: &Context,
     table: &Table,
     version: i16,
-    stable: bool,
+    require_stable: bool,
     requested: RequestGroup,
 ) -> ResponseGroup {
     let group_id = requested.group_id;
@@ -88,34 +88,13 @@ async fn fetch_group(
     );
 
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
-        return ResponseGroup { group_id, topics: Vec::new(), error_code: code.code() };
+        return failed_group(group_id, code);
     }
 
-    let may_describe = |name: &str| cx.may(AclOperation::Describe, AclResource::Topic(name));
     let found = cx.node.group_service.read_group(&group_id, |groups| {
         groups.may_fetch(&member)?;
-        let mut topics: Vec<ResponseGroupTopic> = match requested.topics {
-            Some(topics) => {
-                let topics = merged(
-                    topics,
-                    |topic| (topic.name.clone(), topic.topic_id),
-                    |first, repeat| first.partition_indexes.extend(repeat.partition_indexes),
-                );
-                topics
-                    .map(|topic| {
-                        fetch_topic(groups, &group_id, table, version, topic, &may_describe)
-                    })
-                    .collect()
-            }
-            None => {
-                let all = all_topics(groups, &group_id, table, version).into_iter();
-                all.filter(|topic| {
-                    cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.name))
-                })
-                .collect()
-            }
-        };
-        if stable {
+        let mut topics = fetch_topics(cx, groups, &group_id, table, version, requested.topics);
+        if require_stable {
             for topic in &mut topics {
                 withhold_unstable(groups, &group_id, table, topic);
             }
@@ -123,25 +102,47 @@ async fn fetch_group(
         Ok(topics)
     });
     match found.await {
-        Ok(Err(error)) => {
-            ResponseGroup { group_id, topics: Vec::new(), error_code: to_wire::group(error).code() }
-        }
         Ok(Ok(topics)) => ResponseGroup { group_id, topics, error_code: ErrorCode::None.code() },
-        Err(unavailable) => ResponseGroup {
-            group_id,
-            topics: Vec::new(),
-            error_code: to_wire::unavailable(unavailable).code(),
-        },
+        Ok(Err(error)) => failed_group(group_id, to_wire::group(error)),
+        Err(unavailable) => failed_group(group_id, to_wire::unavailable(unavailable)),
     }
 }
 
+fn failed_group(group_id: String, code: ErrorCode) -> ResponseGroup {
+    ResponseGroup { group_id, topics: Vec::new(), error_code: code.code() }
+}
+
+/// Returns a group's offsets for the requested topics. `None` selects all topics that the client
+/// may describe.
+fn fetch_topics(
+    cx: &Context,
+    groups: &Groups,
+    group: &str,
+    table: &Table,
+    version: i16,
+    requested: Option<Vec<RequestGroupTopic>>,
+) -> Vec<ResponseGroupTopic> {
+    let Some(requested) = requested else {
+        let mut topics = all_topics(groups, group, table, version);
+        topics
+            .retain(|topic| cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.name)));
+        return topics;
+    };
+    let distinct = merged(
+        requested,
+        |topic| (topic.name.clone(), topic.topic_id),
+        |first, repeat| first.partition_indexes.extend(repeat.partition_indexes),
+    );
+    distinct.map(|topic| fetch_topic(cx, groups, group, table, version, topic)).collect()
+}
+
 fn fetch_topic(
+    cx: &Context,
     groups: &Groups,
     group: &str,
     table: &Table,
     version: i16,
     requested: RequestGroupTopic,
-    may_describe: &impl Fn(&str) -> Result<(), ErrorCode>,
 ) -> ResponseGroupTopic {
     let by_id = version >= IDS_FROM;
     let name = if by_id {
@@ -154,7 +155,8 @@ fn fetch_topic(
     if by_id && name.is_none() {
         return failed(requested, ErrorCode::UnknownTopicId.code());
     }
-    if let Err(code) = may_describe(name.as_ref().map_or(&requested.name, |name| name.as_str())) {
+    let acl_name = name.as_ref().map_or(requested.name.as_str(), |name| name.as_str());
+    if let Err(code) = cx.may(AclOperation::Describe, AclResource::Topic(acl_name)) {
         return failed(requested, code.code());
     }
 

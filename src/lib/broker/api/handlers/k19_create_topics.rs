@@ -3,7 +3,7 @@
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::broker::api::quotas::Mutations;
+use crate::broker::api::quotas::{Charge, Mutations};
 use crate::broker::to_wire;
 use crate::controller::{
     Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, RequestAttempt,
@@ -26,62 +26,80 @@ pub async fn handle(
     version: i16,
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
-    // An item beyond `u16::MAX` gets a random topic id. No request may create that many topics, so
-    // a retry need not recognize it.
-    let sending = |item: usize| u16::try_from(item).ok().and_then(|item| cx.sending(item));
-    let new =
-        request.topics.into_iter().enumerate().map(|(item, topic)| new_topic(topic, sending(item)));
+    let validate_only = request.validate_only;
     let may_create_any = cx.has_right(AclOperation::Create, AclResource::Cluster);
-    let (topics, denied): (Vec<NewTopic>, Vec<NewTopic>) = new.partition(|topic| {
-        may_create_any || cx.may(AclOperation::Create, AclResource::Topic(&topic.name)).is_ok()
-    });
+    let mut authorized = Vec::new();
+    let mut denied = Vec::new();
+    for (item, requested) in request.topics.into_iter().enumerate() {
+        // An item beyond `u16::MAX` gets a random topic id. No request may create that many topics,
+        // so a retry need not recognize it.
+        let attempt = u16::try_from(item).ok().and_then(|item| cx.sending(item));
+        let topic = new_topic(requested, attempt);
+        if may_create_any || cx.may(AclOperation::Create, AclResource::Topic(&topic.name)).is_ok() {
+            authorized.push(topic);
+        } else {
+            denied.push(topic.name);
+        }
+    }
+
     let image = cx.node.image();
-    let count = |topic: &NewTopic| match (topic.partitions, topic.assignments.len()) {
-        _ if request.validate_only || image.topic(&topic.name).is_some() => 0,
+    let count = |topic: &NewTopic| if validate_only { 0 } else { added_count(cx, &image, topic) };
+    let Mutations { allowed, refused: throttled, mut charge } =
+        cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
+
+    let mut topics = create(cx, allowed, validate_only, &mut charge).await;
+    for name in denied {
+        let code = ErrorCode::TopicAuthorizationFailed;
+        topics.push(failed(name, code.code(), NOT_AUTHORIZED.to_owned()));
+    }
+    for topic in throttled {
+        let code = ErrorCode::ThrottlingQuotaExceeded;
+        topics.push(failed(topic.name, code.code(), OVER_QUOTA.to_owned()));
+    }
+    CreateTopicsResponse { topics, throttle_time_ms: charge.throttle_ms() }
+}
+
+/// Returns how many partitions the creation of `topic` would add.
+fn added_count(cx: &Context, image: &ClusterImage, topic: &NewTopic) -> usize {
+    if image.topic(&topic.name).is_some() {
+        return 0;
+    }
+    match (topic.partitions, topic.assignments.len()) {
         (Some(count), 0) => usize::try_from(count).unwrap_or(0),
         (None, 0) => usize::try_from(cx.node.settings().num_partitions).unwrap_or(0),
         (_, count) => count,
-    };
-    let Mutations { allowed: topics, refused, mut charge } =
-        cx.node.quotas.mutate(cx, topics, version >= QUOTA_ERROR_FROM, count);
+    }
+}
+
+/// Sends the topics to the controller, and refunds the quota for those that it rejects.
+async fn create(
+    cx: &Context,
+    topics: Vec<NewTopic>,
+    validate_only: bool,
+    charge: &mut Charge,
+) -> Vec<ResponseTopic> {
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-    let reply = cx
-        .node
-        .controller_client
-        .control(Command::CreateTopics { topics, validate_only: request.validate_only })
-        .await;
-    let mut topics: Vec<ResponseTopic> = match reply {
-        Ok(Reply::Created(results)) => {
-            let created = results.iter().filter_map(|(_, results)| {
-                usize::try_from(results.as_ref().ok()?.partitions_count).ok()
-            });
-            charge.keep(cx, created.sum());
-            let image = cx.node.image();
-            results
-                .into_iter()
-                .map(|(name, results)| match results {
-                    Ok(created) => created_result(cx, &image, name, &created),
-                    Err(rejection) => {
-                        failed(name, to_wire::refusal(&rejection).code(), rejection.to_string())
-                    }
-                })
-                .collect()
-        }
+    let command = Command::CreateTopics { topics, validate_only };
+    let results = match cx.node.controller_client.control(command).await {
+        Ok(Reply::Created(results)) => results,
         Ok(other) => unreachable!("unexpected reply to CreateTopics: {other:?}"),
-        Err(error) => names
-            .into_iter()
-            .map(|name| failed(name, to_wire::control(&error).code(), error.to_string()))
-            .collect(),
+        Err(error) => {
+            let code = to_wire::control(&error).code();
+            return names.into_iter().map(|name| failed(name, code, error.to_string())).collect();
+        }
     };
 
-    let code = ErrorCode::TopicAuthorizationFailed;
-    topics.extend(
-        denied.into_iter().map(|topic| failed(topic.name, code.code(), NOT_AUTHORIZED.to_owned())),
-    );
-    topics.extend(refused.into_iter().map(|topic| {
-        failed(topic.name, ErrorCode::ThrottlingQuotaExceeded.code(), OVER_QUOTA.to_owned())
-    }));
-    CreateTopicsResponse { topics, throttle_time_ms: charge.throttle_ms() }
+    let created_counts = results
+        .iter()
+        .filter_map(|(_, result)| usize::try_from(result.as_ref().ok()?.partitions_count).ok());
+    charge.keep(cx, created_counts.sum());
+
+    let image = cx.node.image();
+    let responses = results.into_iter().map(|(name, result)| match result {
+        Ok(created) => created_result(cx, &image, name, &created),
+        Err(rejection) => failed(name, to_wire::refusal(&rejection).code(), rejection.to_string()),
+    });
+    responses.collect()
 }
 
 fn new_topic(topic: RequestTopic, sending: Option<RequestAttempt>) -> NewTopic {

@@ -5,7 +5,7 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
-use crate::controller::{ClusterImage, Command, ControllerError, Reply, TopicKey};
+use crate::controller::{ClusterImage, Command, ControllerError, Removed, Reply, TopicKey};
 use crate::types::Uuid;
 use crate::wire::api::k20_delete_topics::{
     DeleteTopicsRequest, DeleteTopicsResponse, RequestTopic, ResponseTopic,
@@ -49,53 +49,66 @@ pub async fn handle(
     for key in keys {
         match may_delete(cx, &image, &key) {
             Ok(()) => authorized.push(key),
-            Err(refused) => responses.push(refused),
+            Err(rejected) => responses.push(rejected),
         }
     }
 
-    let count = |key: &TopicKey| {
-        let topic = match key {
-            TopicKey::Name(name) => image.topic(name),
-            TopicKey::Id(id) => image.topic_by_id(*id),
-        };
-        topic.map_or(0, |topic| topic.partitions.len())
-    };
-    let Mutations { allowed: keys, refused, mut charge } =
+    let count = |key: &TopicKey| partitions_count(&image, key);
+    let Mutations { allowed: keys, refused: throttled, mut charge } =
         cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
-    responses.extend(
-        refused
-            .into_iter()
-            .map(|key| failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())),
-    );
+    for key in throttled {
+        responses.push(failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned()));
+    }
+
     let command = Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside };
     match cx.node.controller_client.control(command).await {
-        Ok(Reply::Deleted(deleted)) => {
-            charge.keep(
-                cx,
-                deleted
-                    .iter()
-                    .filter(|(_, removed)| removed.is_ok())
-                    .map(|(key, _)| count(key))
-                    .sum(),
-            );
-            responses.extend(deleted.into_iter().map(|(key, removed)| match removed {
-                Ok(removed) => ResponseTopic {
-                    name: Some(removed.name.to_string()),
-                    topic_id: removed.id,
-                    ..ResponseTopic::default()
-                },
-                Err(
-                    ControllerError::UnknownTopic { .. } | ControllerError::UnknownTopicId { .. },
-                ) if cx.is_sent_again() => named(key),
-                Err(rejection) => failed(key, code(version, &rejection), rejection.to_string()),
-            }));
+        Ok(Reply::Deleted(results)) => {
+            let deleted = results.iter().filter(|(_, result)| result.is_ok());
+            charge.keep(cx, deleted.map(|(key, _)| count(key)).sum());
+            for (key, result) in results {
+                responses.push(to_response(cx, version, key, result));
+            }
         }
         Ok(other) => unreachable!("unexpected reply to DeleteTopics: {other:?}"),
-        Err(error) => responses.extend(
-            keys.into_iter().map(|key| failed(key, to_wire::control(&error), error.to_string())),
-        ),
+        Err(error) => {
+            for key in keys {
+                responses.push(failed(key, to_wire::control(&error), error.to_string()));
+            }
+        }
     }
     DeleteTopicsResponse { responses, throttle_time_ms: charge.throttle_ms() }
+}
+
+/// Returns a topic's partition count, or 0 if it does not exist.
+fn partitions_count(image: &ClusterImage, key: &TopicKey) -> usize {
+    let topic = match key {
+        TopicKey::Name(name) => image.topic(name),
+        TopicKey::Id(id) => image.topic_by_id(*id),
+    };
+    topic.map_or(0, |topic| topic.partitions.len())
+}
+
+/// Converts the controller's result for one topic.
+fn to_response(
+    cx: &Context,
+    version: i16,
+    key: TopicKey,
+    result: Result<Removed, ControllerError>,
+) -> ResponseTopic {
+    match result {
+        Ok(removed) => ResponseTopic {
+            name: Some(removed.name.to_string()),
+            topic_id: removed.id,
+            ..ResponseTopic::default()
+        },
+        // An earlier attempt of this request may have deleted the topic.
+        Err(ControllerError::UnknownTopic { .. } | ControllerError::UnknownTopicId { .. })
+            if cx.is_sent_again() =>
+        {
+            named(key)
+        }
+        Err(rejection) => failed(key, code(version, &rejection), rejection.to_string()),
+    }
 }
 
 /// Authorizes a deletion, and returns the topic's result if it must not reach the controller. The

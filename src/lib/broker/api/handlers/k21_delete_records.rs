@@ -10,7 +10,7 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::partition::{DeleteRecordsError, Partition, ReadBarrier, Reader};
-use crate::broker::storage::partitions::Topic;
+use crate::broker::storage::partitions::{Table, Topic};
 use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
 #[cfg(test)]
@@ -19,7 +19,8 @@ use crate::log::FolderError;
 use crate::os::is_disk_full;
 use crate::types::Offset;
 use crate::wire::api::k21_delete_records::{
-    DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition, ResponsePartition, ResponseTopic,
+    DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition, RequestTopic, ResponsePartition,
+    ResponseTopic,
 };
 use crate::wire::api::k30006_broker_report::TrimmedLog;
 use crate::wire::error::ErrorCode;
@@ -28,6 +29,18 @@ use super::merged;
 
 /// The offset that selects the high watermark.
 const HIGH_WATERMARK: i64 = -1;
+
+/// The results for the partitions of one topic, after one step of the request.
+struct TopicResults<T> {
+    name: String,
+    /// Each partition's index and result.
+    partitions: Vec<(i32, Result<T, ErrorCode>)>,
+}
+
+/// A partition and its new log start offset.
+type Deleted = (Arc<Partition>, Offset);
+/// A partition's low watermark, and the trim if a replica has missed it.
+type Replicated = (Offset, Option<TrimmedLog>);
 
 /// Advances each log start offset, waits until all live replicas have followed, and returns the low
 /// watermarks. If a replica is down, the controller keeps the offset for it.
@@ -39,82 +52,119 @@ pub async fn handle(
     let table = cx.node.partitions.table();
     let deadline =
         Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
-    // The high watermark must include the records that were acknowledged before this request.
+    let barrier = read_barrier(&table, &request.topics);
+    let synced = if barrier.pass().await { Ok(()) } else { Err(ErrorCode::RequestTimedOut) };
+
+    let topics = merged(
+        request.topics,
+        |topic| topic.name.clone(),
+        |first, repeat| first.partitions.extend(repeat.partitions),
+    );
+    let mut deleted = Vec::new();
+    for topic in topics {
+        deleted.push(delete_in_topic(cx, &table, topic, synced));
+    }
+
+    let has_deleted =
+        deleted.iter().flat_map(|topic| &topic.partitions).any(|(_, result)| result.is_ok());
+    let checkpointed = if has_deleted { checkpoint(cx).await } else { Ok(()) };
+
+    let mut replicated = Vec::new();
+    for topic in deleted {
+        replicated.push(wait_for_topic(topic, checkpointed, deadline).await);
+    }
+
+    let recorded = record(cx, unconfirmed_trims(&replicated), deadline).await;
+    let topics = replicated.into_iter().map(|topic| to_response(topic, recorded)).collect();
+    DeleteRecordsResponse { topics, ..DeleteRecordsResponse::default() }
+}
+
+/// Returns the syncs to wait for, so that the high watermarks include the records that were
+/// acknowledged before this request.
+fn read_barrier(table: &Table, topics: &[RequestTopic]) -> ReadBarrier {
     let mut barrier = ReadBarrier::default();
-    for topic in &request.topics {
+    for topic in topics {
         let Some(known) = table.topic(&topic.name) else { continue };
         let indexes: BTreeSet<i32> = topic.partitions.iter().map(|it| it.partition_index).collect();
         for partition in indexes.into_iter().filter_map(|index| known.partition(index)) {
             barrier.add(partition);
         }
     }
-    let synced = if barrier.pass().await { Ok(()) } else { Err(ErrorCode::RequestTimedOut) };
+    barrier
+}
 
-    let mut started = Vec::new();
-    for topic in merged(
-        request.topics,
-        |topic| topic.name.clone(),
-        |first, repeat| first.partitions.extend(repeat.partitions),
-    ) {
-        let authorized = cx.may(AclOperation::Delete, AclResource::Topic(&topic.name));
-        let known = authorized
-            .and(synced)
-            .and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
-        // As in Kafka, only the last offset for a partition applies.
-        let distinct = merged(
-            topic.partitions,
-            |requested| requested.partition_index,
-            |first, repeat| *first = repeat,
-        );
-        let mut partitions = Vec::with_capacity(distinct.len());
-        for requested in distinct {
-            let deleted = match known {
-                Ok(topic) => delete(cx, topic, &requested),
-                Err(code) => Err(code),
-            };
-            partitions.push((requested.partition_index, deleted));
-        }
-        started.push((topic.name, partitions));
+/// Authorizes a topic, and advances the log start offsets of its replicas on this node.
+fn delete_in_topic(
+    cx: &Context,
+    table: &Table,
+    topic: RequestTopic,
+    synced: Result<(), ErrorCode>,
+) -> TopicResults<Deleted> {
+    let authorized = cx.may(AclOperation::Delete, AclResource::Topic(&topic.name));
+    let known = authorized
+        .and(synced)
+        .and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
+    // As in Kafka, only the last offset for a partition applies.
+    let distinct = merged(
+        topic.partitions,
+        |requested| requested.partition_index,
+        |first, repeat| *first = repeat,
+    );
+    let mut partitions = Vec::with_capacity(distinct.len());
+    for requested in distinct {
+        let deleted = match known {
+            Ok(topic) => delete(cx, topic, &requested),
+            Err(code) => Err(code),
+        };
+        partitions.push((requested.partition_index, deleted));
     }
+    TopicResults { name: topic.name, partitions }
+}
 
-    let is_any =
-        started.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
-    let checkpointed = if is_any { checkpoint(cx).await } else { Ok(()) };
-    let mut unconfirmed = Vec::new();
-    let mut results = Vec::new();
-    for (name, started) in started {
-        let mut partitions = Vec::with_capacity(started.len());
-        for (partition_index, deleted) in started {
-            let replicated = match deleted.and_then(|deleted| checkpointed.map(|()| deleted)) {
-                Ok((partition, start)) => wait(&partition, start, deadline).await,
-                Err(code) => Err(code),
-            };
-            if let Ok((_, Some(trim))) = &replicated {
-                unconfirmed.push(trim.clone());
-            }
-            partitions.push((partition_index, replicated));
-        }
-        results.push((name, partitions));
+/// Waits for the followers of each partition in turn. A failed checkpoint fails all partitions.
+async fn wait_for_topic(
+    topic: TopicResults<Deleted>,
+    checkpointed: Result<(), ErrorCode>,
+    deadline: Instant,
+) -> TopicResults<Replicated> {
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
+    for (index, deleted) in topic.partitions {
+        let replicated = match (deleted, checkpointed) {
+            (Ok((partition, start)), Ok(())) => wait(&partition, start, deadline).await,
+            (Err(code), _) | (Ok(_), Err(code)) => Err(code),
+        };
+        partitions.push((index, replicated));
     }
+    TopicResults { name: topic.name, partitions }
+}
 
-    let recorded = record(cx, unconfirmed, deadline).await;
-    let mut response = DeleteRecordsResponse::default();
-    for (name, results) in results {
-        let mut partitions = Vec::with_capacity(results.len());
-        for (partition_index, replicated) in results {
-            let (low_watermark, code) = match (replicated, recorded) {
-                (Err(code), _) | (Ok((_, Some(_))), Err(code)) => (-1, code),
-                (Ok((low, _)), _) => (low.get(), ErrorCode::None),
-            };
-            partitions.push(ResponsePartition {
-                partition_index,
-                low_watermark,
-                error_code: code.code(),
-            });
+/// Returns the trims that a replica has missed.
+fn unconfirmed_trims(topics: &[TopicResults<Replicated>]) -> Vec<TrimmedLog> {
+    let mut trims = Vec::new();
+    for (_, replicated) in topics.iter().flat_map(|topic| &topic.partitions) {
+        if let Ok((_, Some(trim))) = replicated {
+            trims.push(trim.clone());
         }
-        response.topics.push(ResponseTopic { name, partitions });
     }
-    response
+    trims
+}
+
+/// Builds a topic's response. An error in `recorded` fails only the partitions whose trim a replica
+/// has missed.
+fn to_response(topic: TopicResults<Replicated>, recorded: Result<(), ErrorCode>) -> ResponseTopic {
+    let mut partitions = Vec::with_capacity(topic.partitions.len());
+    for (partition_index, replicated) in topic.partitions {
+        let (low_watermark, code) = match (replicated, recorded) {
+            (Err(code), _) | (Ok((_, Some(_))), Err(code)) => (-1, code),
+            (Ok((low, _)), _) => (low.get(), ErrorCode::None),
+        };
+        partitions.push(ResponsePartition {
+            partition_index,
+            low_watermark,
+            error_code: code.code(),
+        });
+    }
+    ResponseTopic { name: topic.name, partitions }
 }
 
 /// Stores trims in the cluster metadata, so that they survive the election of a replica that has
@@ -151,7 +201,7 @@ async fn wait(
     partition: &Arc<Partition>,
     start: Offset,
     deadline: Instant,
-) -> Result<(Offset, Option<TrimmedLog>), ErrorCode> {
+) -> Result<Replicated, ErrorCode> {
     let waiter = Arc::<Waiter>::default();
     let watch = waiter.watch(0);
     partition.watch(Reader::Consumer, &watch);
@@ -179,7 +229,7 @@ fn delete(
     cx: &Context,
     topic: &Arc<Topic>,
     requested: &RequestPartition,
-) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+) -> Result<Deleted, ErrorCode> {
     if topic.name.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }

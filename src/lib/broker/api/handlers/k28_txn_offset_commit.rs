@@ -1,10 +1,13 @@
 //! Key 28, TxnOffsetCommit: stores group offsets that take effect when the producer's transaction
 //! commits (KIP-98, KIP-447).
 
+use std::sync::Arc;
+
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::drivers::txn::{InTxn, producer_error_code};
+use crate::broker::storage::partitions::{Table, Topic};
 use crate::broker::to_wire;
 use crate::group::{CommitOffsets, OffsetToCommit};
 use crate::wire::api::k28_txn_offset_commit::{
@@ -32,29 +35,26 @@ pub async fn handle(
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut offsets = Vec::new();
     let mut positions = Vec::new();
-    let may_write =
-        cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id));
-    let request_denied = may_write
-        .and_then(|()| cx.may(AclOperation::Read, AclResource::Group(&request.group_id)))
-        .err();
-    for (at, requested) in request.topics.iter().enumerate() {
-        let denied = request_denied
-            .or_else(|| cx.may(AclOperation::Read, AclResource::Topic(&requested.name)).err());
-        let topic = if denied.is_none() { table.topic(&requested.name) } else { None };
-        let unknown = denied.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
+    let authorized = authorize(cx, &request);
+    for (topic_position, requested) in request.topics.iter().enumerate() {
+        let topic = match authorized {
+            Ok(()) => find_topic(cx, &table, &requested.name),
+            Err(code) => Err(code),
+        };
+        // The result of the commit replaces this code for each partition that exists.
+        let error_code = topic.err().unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
-        for (nth, partition) in requested.partitions.iter().enumerate() {
-            let index = partition.partition_index;
-            let metadata = partition.committed_metadata.as_deref();
-            partitions.push(ResponsePartition { partition_index: index, error_code: unknown });
+        for (partition_position, partition) in requested.partitions.iter().enumerate() {
+            let partition_index = partition.partition_index;
+            partitions.push(ResponsePartition { partition_index, error_code });
             if let Some(offset) = to_commit(
-                topic,
-                index,
+                topic.ok(),
+                partition_index,
                 partition.committed_offset,
                 partition.committed_leader_epoch,
-                metadata,
+                partition.committed_metadata.as_deref(),
             ) {
-                positions.push((at, nth));
+                positions.push((topic_position, partition_position));
                 offsets.push(offset);
             }
         }
@@ -64,11 +64,23 @@ pub async fn handle(
     if !offsets.is_empty() {
         let rejected = remove_impossible_offsets(cx, &mut offsets, &mut positions).await;
         let codes = stage(cx, version, &request, offsets, &mut positions).await;
-        for ((at, nth), code) in rejected.merge(positions, codes) {
-            topics[at].partitions[nth].error_code = code.code();
+        for ((topic, partition), code) in rejected.merge(positions, codes) {
+            topics[topic].partitions[partition].error_code = code.code();
         }
     }
     TxnOffsetCommitResponse { topics, ..TxnOffsetCommitResponse::default() }
+}
+
+/// Authorizes the transactional id and the group.
+fn authorize(cx: &Context, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
+    cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id))?;
+    cx.may(AclOperation::Read, AclResource::Group(&request.group_id))
+}
+
+/// Authorizes and looks up a topic.
+fn find_topic<'a>(cx: &Context, table: &'a Table, name: &str) -> Result<&'a Arc<Topic>, ErrorCode> {
+    cx.may(AclOperation::Read, AclResource::Topic(name))?;
+    table.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// Verifies the transaction and stores the offsets. Returns one code for each entry that remains in

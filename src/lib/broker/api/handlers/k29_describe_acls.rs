@@ -1,6 +1,6 @@
 //! Key 29, DescribeAcls: lists the ACLs that match a filter.
 
-use crate::access::AclOperation;
+use crate::access::{Acl, AclOperation};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::wire::api::k29_describe_acls::{
@@ -18,11 +18,6 @@ pub async fn handle(
     _version: i16,
     request: DescribeAclsRequest,
 ) -> DescribeAclsResponse {
-    let failed = |code: ErrorCode, text: String| DescribeAclsResponse {
-        error_code: code.code(),
-        error_message: Some(text),
-        ..DescribeAclsResponse::default()
-    };
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Cluster) {
         return failed(code, NOT_AUTHORIZED.to_owned());
     }
@@ -43,35 +38,48 @@ pub async fn handle(
         Ok(filter) => filter,
         Err(text) => return failed(ErrorCode::InvalidRequest, text),
     };
+    let resources = group_by_resource(cx.node.image().access().acls.find(&filter));
+    DescribeAclsResponse {
+        error_message: Some(String::new()),
+        resources,
+        ..DescribeAclsResponse::default()
+    }
+}
+
+/// Puts consecutive ACLs with the same resource pattern into one entry.
+fn group_by_resource(acls: impl Iterator<Item = Acl>) -> Vec<ResponseResource> {
     let mut resources: Vec<ResponseResource> = Vec::new();
-    for acl in cx.node.image().access().acls.find(&filter) {
+    for acl in acls {
         let resource_type = acl.kind.number();
         let pattern_type = acl.pattern.number();
-        let is_same = |last: &&mut ResponseResource| {
-            last.resource_type == resource_type
-                && last.pattern_type == pattern_type
-                && last.resource_name == acl.name
-        };
-        let rule = ResponseAcl {
+        let entry = ResponseAcl {
             principal: acl.rule.principal,
             host: acl.rule.host,
             operation: acl.rule.operation.number(),
             permission_type: acl.rule.permission.number(),
         };
-        match resources.last_mut().filter(is_same) {
-            Some(last) => last.acls.push(rule),
-            None => resources.push(ResponseResource {
-                resource_type,
-                resource_name: acl.name,
-                pattern_type,
-                acls: vec![rule],
-            }),
+        if let Some(last) = resources.last_mut()
+            && last.resource_type == resource_type
+            && last.pattern_type == pattern_type
+            && last.resource_name == acl.name
+        {
+            last.acls.push(entry);
+            continue;
         }
+        resources.push(ResponseResource {
+            resource_type,
+            resource_name: acl.name,
+            pattern_type,
+            acls: vec![entry],
+        });
     }
+    resources
+}
 
+fn failed(code: ErrorCode, message: String) -> DescribeAclsResponse {
     DescribeAclsResponse {
-        error_message: Some(String::new()),
-        resources,
+        error_code: code.code(),
+        error_message: Some(message),
         ..DescribeAclsResponse::default()
     }
 }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::broker::api::node::Node;
 use crate::broker::storage::partition::Partition;
+use crate::broker::storage::partitions::Table;
 use crate::log::{Log, LogError};
 use crate::partition::CompactionTrigger;
 use crate::types::{Clock as _, Offset, WallMs};
@@ -45,44 +46,25 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
 
     let table = node.partitions.table();
     if request.action == CHECKPOINT {
-        let checkpoint = move || {
-            for replica in table.partitions() {
-                replica.checkpoint();
-            }
-        };
-        let supervisor = node.tasks.supervisor();
-        supervisor.spawn_blocking("a checkpoint", checkpoint).await;
-        node.partitions.checkpoint_offsets().await;
+        checkpoint(node, table).await;
         return Ok(Vec::new());
     }
 
-    let find = |requested: &RequestPartition| {
-        let replica =
-            table.topic(&request.topic).and_then(|topic| topic.partition(requested.index));
-        let is_usable = |log: &Log| !log.needs_repair();
-        let replica = replica.filter(|replica| replica.with_log(is_usable) == Some(true)).cloned();
-        replica.ok_or_else(|| {
-            format!("its replica of {}-{} is offline or damaged", request.topic, requested.index)
-        })
-    };
+    let mut replicas = Vec::new();
+    for requested in &request.partitions {
+        match find_replica(&table, &request.topic, requested.index) {
+            Ok(replica) => replicas.push(replica),
+            // This node may not have created the replicas of a new topic yet.
+            Err(_) if request.action == DESCRIBE => (),
+            Err(message) => return Err(message),
+        }
+    }
     if request.action == DESCRIBE {
-        // This node may not have created the replicas of a new topic yet.
-        return Ok(request
-            .partitions
-            .iter()
-            .filter_map(|requested| find(requested).ok())
-            .collect());
+        return Ok(replicas);
     }
 
-    let replicas = request.partitions.iter().map(find).collect::<Result<Vec<_>, _>>()?;
     for (replica, requested) in replicas.iter().zip(&request.partitions) {
-        let has_start = || {
-            replica.with_log(Log::start).is_some_and(|start| start.get() >= requested.start_offset)
-        };
-        catch_up(replica, &|| {
-            has_start() && replica.high_watermark().get() >= requested.end_offset
-        })
-        .await?;
+        catch_up(replica, &|| has_reached(replica, requested)).await?;
         run_blocking(node, replica, Partition::roll).await?;
     }
 
@@ -109,6 +91,34 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
         }
     }
     Ok(replicas)
+}
+
+/// Checkpoints all replicas on this node, and then their offsets.
+async fn checkpoint(node: &Node, table: Arc<Table>) {
+    let work = move || {
+        for replica in table.partitions() {
+            replica.checkpoint();
+        }
+    };
+    let supervisor = node.tasks.supervisor();
+    supervisor.spawn_blocking("a checkpoint", work).await;
+    node.partitions.checkpoint_offsets().await;
+}
+
+/// Returns this node's replica of a partition, if its log is open and needs no repair.
+fn find_replica(table: &Table, topic: &str, index: i32) -> Result<Arc<Partition>, String> {
+    if let Some(replica) = table.topic(topic).and_then(|topic| topic.partition(index))
+        && replica.with_log(|log| !log.needs_repair()) == Some(true)
+    {
+        return Ok(Arc::clone(replica));
+    }
+    Err(format!("its replica of {topic}-{index} is offline or damaged"))
+}
+
+/// Returns whether the log start offset and the high watermark have reached the requested offsets.
+fn has_reached(replica: &Partition, requested: &RequestPartition) -> bool {
+    let Some(start) = replica.with_log(Log::start) else { return false };
+    start.get() >= requested.start_offset && replica.high_watermark().get() >= requested.end_offset
 }
 
 async fn compact(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {

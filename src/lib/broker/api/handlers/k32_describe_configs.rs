@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::access::AclOperation;
 use crate::broker::api::context::Context;
-use crate::config::{Entry, Key, Scope, Source, keys, unimplemented};
+use crate::config::{Entry, Layers, Scope, Settings, Source, keys, unimplemented};
 use crate::controller::{ClusterImage, Resource};
 use crate::types::TopicName;
 use crate::types::limits::DESCRIBED_RESOURCES_MAX;
@@ -112,29 +112,8 @@ fn describe(
             Ok(entries.map(|entry| to_response(entry, options)).collect())
         }
         kind::BROKER => match broker_named(cx, name)? {
-            Some(_) => {
-                let ignored = unimplemented::keys()
-                    .map(|key| layers.broker_entry(key))
-                    .filter(|entry| entry.source != Source::Default);
-                let factor = image.default_replication_factor();
-                Ok(keys(Scope::Broker)
-                    .map(|key| layers.broker_entry(key))
-                    .map(|entry| entry.with_default("default.replication.factor", factor))
-                    .chain(ignored)
-                    .map(|entry| to_response(entry, options))
-                    .collect())
-            }
-            None => {
-                let set = image.settings(&Resource::Cluster);
-                let is_set = |key: &&Key| set.contains_key(key.name);
-                let none = crate::config::Settings::new();
-                let layers = crate::config::Layers { node: &none, ..layers };
-                Ok(keys(Scope::Broker)
-                    .chain(unimplemented::keys())
-                    .filter(is_set)
-                    .map(|key| to_response(layers.broker_entry(key), options))
-                    .collect())
-            }
+            Some(_) => Ok(describe_broker(image, layers, options)),
+            None => Ok(describe_cluster_defaults(image, layers, options)),
         },
         kind::BROKER_LOGGER => match broker_named(cx, name)? {
             Some(_) => Ok(vec![root_logger()]),
@@ -154,6 +133,40 @@ fn describe(
         }
         other => Err((ErrorCode::InvalidRequest, format!("Unsupported resource type: {other}"))),
     }
+}
+
+/// Describes every broker config, and the unimplemented ones that are set.
+fn describe_broker(
+    image: &ClusterImage,
+    layers: Layers<'_>,
+    options: DescribeOptions,
+) -> Vec<ResponseConfig> {
+    let ignored = unimplemented::keys()
+        .map(|key| layers.broker_entry(key))
+        .filter(|entry| entry.source != Source::Default);
+    let factor = image.default_replication_factor();
+    keys(Scope::Broker)
+        .map(|key| layers.broker_entry(key))
+        .map(|entry| entry.with_default("default.replication.factor", factor))
+        .chain(ignored)
+        .map(|entry| to_response(entry, options))
+        .collect()
+}
+
+/// Describes the cluster-wide defaults that are set, without this broker's own overrides.
+fn describe_cluster_defaults(
+    image: &ClusterImage,
+    layers: Layers<'_>,
+    options: DescribeOptions,
+) -> Vec<ResponseConfig> {
+    let defaults = image.settings(&Resource::Cluster);
+    let no_overrides = Settings::new();
+    let layers = Layers { node: &no_overrides, ..layers };
+    keys(Scope::Broker)
+        .chain(unimplemented::keys())
+        .filter(|key| defaults.contains_key(key.name))
+        .map(|key| to_response(layers.broker_entry(key), options))
+        .collect()
 }
 
 fn to_response(entry: Entry, options: DescribeOptions) -> ResponseConfig {

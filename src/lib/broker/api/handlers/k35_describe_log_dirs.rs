@@ -6,12 +6,13 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::disk::DiskState;
+use crate::broker::storage::partitions::Table;
 use crate::os;
 use crate::types::OrderBy as _;
 use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k35_describe_log_dirs::{
-    DescribeLogDirsRequest, DescribeLogDirsResponse, ResponsePartition, ResponseResult,
-    ResponseTopic,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, RequestTopic, ResponsePartition,
+    ResponseResult, ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
@@ -32,34 +33,7 @@ pub async fn handle(
     }
 
     let table = cx.node.partitions.table();
-    let requested = request.topics.as_ref().map(|topics| {
-        let possible = topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_LEN_MAX);
-        let each = possible
-            .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
-        each.collect::<BTreeSet<_>>()
-    });
-
-    let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
-    for partition in table.partitions() {
-        let name = partition.tp().topic.as_str();
-        let index = partition.tp().partition.get();
-        if requested.as_ref().is_some_and(|requested| !requested.contains(&(name, index))) {
-            continue;
-        }
-        let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) else { continue };
-        let partition_size = i64::try_from(bytes_len).unwrap_or(i64::MAX);
-        let row = ResponsePartition {
-            partition_index: index,
-            partition_size,
-            ..ResponsePartition::default()
-        };
-        topics.entry(name.to_owned()).or_default().push(row);
-    }
-
-    let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.order_by_key(|partition| partition.partition_index);
-        ResponseTopic { name, partitions }
-    });
+    let topics = describe_topics(&table, request.topics.as_deref());
     let space = os::disk_space(cx.node.folder.path());
     let (error, total_bytes, usable_bytes) = match (space, cx.node.disk.state()) {
         (Ok(space), DiskState::Good | DiskState::Faltering) => {
@@ -75,10 +49,48 @@ pub async fn handle(
     let result = ResponseResult {
         error_code: error.code(),
         log_dir: log_dir(cx),
-        topics: topics.collect(),
+        topics,
         total_bytes: in_i64(total_bytes),
         usable_bytes: in_i64(usable_bytes),
         is_cordoned: cx.node.metadata.is_cordoned(),
     };
     DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
+}
+
+/// Returns the sizes of the requested replicas, or of all, ordered by topic and partition.
+fn describe_topics(table: &Table, requested: Option<&[RequestTopic]>) -> Vec<ResponseTopic> {
+    let requested = requested.map(requested_partitions);
+    let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
+    for partition in table.partitions() {
+        let name = partition.tp().topic.as_str();
+        let index = partition.tp().partition.get();
+        if let Some(requested) = &requested
+            && !requested.contains(&(name, index))
+        {
+            continue;
+        }
+        let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) else { continue };
+        let row = ResponsePartition {
+            partition_index: index,
+            partition_size: i64::try_from(bytes_len).unwrap_or(i64::MAX),
+            ..ResponsePartition::default()
+        };
+        topics.entry(name.to_owned()).or_default().push(row);
+    }
+
+    let topics = topics.into_iter().map(|(name, mut partitions)| {
+        partitions.order_by_key(|partition| partition.partition_index);
+        ResponseTopic { name, partitions }
+    });
+    topics.collect()
+}
+
+/// Returns the topic names and partition indexes of a request. Skips names that are too long for a
+/// topic, because the set would compare them again for each partition.
+fn requested_partitions(topics: &[RequestTopic]) -> BTreeSet<(&str, i32)> {
+    topics
+        .iter()
+        .filter(|topic| topic.topic.len() <= TOPIC_NAME_LEN_MAX)
+        .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)))
+        .collect()
 }

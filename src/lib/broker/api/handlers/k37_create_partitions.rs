@@ -7,7 +7,9 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
-use crate::controller::{Command, ControllerError, NewPartitions, Reply};
+use crate::controller::{
+    ClusterImage, Command, ControllerError, NewPartitions, PartitionsAdded, Reply,
+};
 use crate::types::CollectMap as _;
 use crate::wire::api::k37_create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, RequestTopic, ResponseResult,
@@ -26,73 +28,78 @@ pub async fn handle(
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
     let image = cx.node.image();
-    let authorize =
-        |topic: &RequestTopic| cx.may(AclOperation::Alter, AclResource::Topic(&topic.name));
-    let (requested, denied): (Vec<RequestTopic>, Vec<RequestTopic>) =
-        request.topics.into_iter().partition(|topic| authorize(topic).is_ok());
-    let count = |topic: &RequestTopic| {
-        let now = image.topic(&topic.name).map_or(topic.count, |topic| topic.partitions_count());
-        if request.validate_only {
-            0
-        } else {
-            usize::try_from(topic.count.saturating_sub(now)).unwrap_or(0)
+    let mut authorized = Vec::new();
+    let mut denied = Vec::new();
+    for topic in request.topics {
+        match cx.may(AclOperation::Alter, AclResource::Topic(&topic.name)) {
+            Ok(()) => authorized.push(topic),
+            Err(_) => denied.push(topic.name),
         }
-    };
-    let Mutations { allowed: topics, refused, mut charge } =
-        cx.node.quotas.mutate(cx, requested, version >= QUOTA_ERROR_FROM, count);
-    let added: BTreeMap<String, usize> =
-        topics.iter().map(|topic| (topic.name.clone(), count(topic))).collect_map();
-    let topics = topics.into_iter().map(|topic| NewPartitions {
-        topic: topic.name,
-        count: topic.count,
-        assignments: topic
-            .assignments
-            .map(|rows| rows.into_iter().map(|row| row.broker_ids).collect()),
-    });
-    let command = Command::CreatePartitions {
-        topics: topics.collect(),
-        validate_only: request.validate_only,
-    };
+    }
+
+    let validate_only = request.validate_only;
+    let count = |topic: &RequestTopic| if validate_only { 0 } else { added_count(&image, topic) };
+    let Mutations { allowed, refused: throttled, mut charge } =
+        cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
+    let added_counts: BTreeMap<String, usize> =
+        allowed.iter().map(|topic| (topic.name.clone(), count(topic))).collect_map();
+
+    let topics = allowed.into_iter().map(new_partitions).collect();
+    let command = Command::CreatePartitions { topics, validate_only };
     let mut results: Vec<ResponseResult> = match cx.node.controller_client.control(command).await {
-        Ok(Reply::Grown(grown)) => {
-            charge.keep(
-                cx,
-                grown
-                    .iter()
-                    .filter(|(_, grown)| grown.is_ok())
-                    .filter_map(|(name, _)| added.get(name))
-                    .sum(),
-            );
-            grown
-                .into_iter()
-                .map(|(name, grown)| match grown {
-                    Ok(_) => ResponseResult { name, ..ResponseResult::default() },
-                    Err(ControllerError::NoIncrease { now, asked: requested, .. })
-                        if now == requested && cx.is_sent_again() =>
-                    {
-                        ResponseResult { name, ..ResponseResult::default() }
-                    }
-                    Err(rejection) => {
-                        failed(name, to_wire::refusal(&rejection), rejection.to_string())
-                    }
-                })
-                .collect()
+        Ok(Reply::Grown(results)) => {
+            let grown = results.iter().filter(|(_, result)| result.is_ok());
+            charge.keep(cx, grown.filter_map(|(name, _)| added_counts.get(name)).sum());
+            results.into_iter().map(|(name, result)| to_response(cx, name, result)).collect()
         }
         Ok(other) => unreachable!("unexpected reply to CreatePartitions: {other:?}"),
-        Err(error) => added
+        Err(error) => added_counts
             .into_keys()
             .map(|name| failed(name, to_wire::control(&error), error.to_string()))
             .collect(),
     };
 
-    let rejection = |topic: RequestTopic| {
-        failed(topic.name, ErrorCode::TopicAuthorizationFailed, NOT_AUTHORIZED.to_owned())
-    };
-    results.extend(denied.into_iter().map(rejection));
-    results.extend(refused.into_iter().map(|topic| {
-        failed(topic.name, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())
-    }));
+    for name in denied {
+        results.push(failed(name, ErrorCode::TopicAuthorizationFailed, NOT_AUTHORIZED.to_owned()));
+    }
+    for topic in throttled {
+        results.push(failed(topic.name, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned()));
+    }
     CreatePartitionsResponse { results, throttle_time_ms: charge.throttle_ms() }
+}
+
+/// Returns how many partitions the request would add to a topic.
+fn added_count(image: &ClusterImage, requested: &RequestTopic) -> usize {
+    let Some(topic) = image.topic(&requested.name) else { return 0 };
+    usize::try_from(requested.count.saturating_sub(topic.partitions_count())).unwrap_or(0)
+}
+
+fn new_partitions(topic: RequestTopic) -> NewPartitions {
+    NewPartitions {
+        topic: topic.name,
+        count: topic.count,
+        assignments: topic
+            .assignments
+            .map(|rows| rows.into_iter().map(|row| row.broker_ids).collect()),
+    }
+}
+
+/// Converts the controller's result for one topic.
+fn to_response(
+    cx: &Context,
+    name: String,
+    result: Result<PartitionsAdded, ControllerError>,
+) -> ResponseResult {
+    match result {
+        Ok(_) => ResponseResult { name, ..ResponseResult::default() },
+        // An earlier attempt of this request may have added the partitions.
+        Err(ControllerError::NoIncrease { now, asked: requested, .. })
+            if now == requested && cx.is_sent_again() =>
+        {
+            ResponseResult { name, ..ResponseResult::default() }
+        }
+        Err(rejection) => failed(name, to_wire::refusal(&rejection), rejection.to_string()),
+    }
 }
 
 fn failed(name: String, code: ErrorCode, message: String) -> ResponseResult {

@@ -6,7 +6,7 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
-use crate::controller::{Command, ControllerError, Election, Reply, TooLarge};
+use crate::controller::{Command, ControllerError, Elected, Election, Reply, TooLarge};
 use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k43_elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult,
@@ -23,31 +23,13 @@ pub async fn handle(
     _version: i16,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
-    // Version 0 has no top-level error code, so each partition gets the error too.
-    let failed = |topics, code: ErrorCode| ElectLeadersResponse {
-        error_code: code.code(),
-        replica_election_results: rejected(topics, code),
-        ..ElectLeadersResponse::default()
-    };
-
+    if let Err(code) = cx.may(AclOperation::Alter, AclResource::Cluster) {
+        return failed(request.topic_partitions.unwrap_or_default(), code);
+    }
     let named_count: usize =
         request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
-    let within_limit =
-        if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
-    if let Err(code) = cx.may(AclOperation::Alter, AclResource::Cluster).and(within_limit) {
-        let mut response = failed(request.topic_partitions.unwrap_or_default(), code);
-        // No version has a top-level message, so the first partition carries it.
-        let first = response
-            .replica_election_results
-            .iter_mut()
-            .flat_map(|row| &mut row.partition_result)
-            .next();
-        if within_limit == Err(code)
-            && let Some(first) = first
-        {
-            first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
-        }
-        return response;
+    if named_count > NAMED_PARTITIONS_MAX {
+        return too_many_partitions(request.topic_partitions.unwrap_or_default());
     }
 
     let requested = request.topic_partitions.clone().unwrap_or_default();
@@ -72,10 +54,8 @@ pub async fn handle(
 
     let reply = match election {
         Election::Preferred => {
-            cx.node
-                .controller_client
-                .control(Command::ElectLeaders { election, partitions: named })
-                .await
+            let command = Command::ElectLeaders { election, partitions: named };
+            cx.node.controller_client.control(command).await
         }
         Election::Unclean => {
             let timeout = u64::try_from(request.timeout_ms)
@@ -91,12 +71,7 @@ pub async fn handle(
         Err(error) => return failed(requested, to_wire::control(&error)),
     };
     for ((topic, partition_id), elected) in elected {
-        let (error_code, error_message) = match elected {
-            Ok(_) => (0, None),
-            Err(ControllerError::ElectionNotNeeded) if cx.is_sent_again() => (0, None),
-            Err(rejection) => (to_wire::refusal(&rejection).code(), Some(rejection.to_string())),
-        };
-        let result = ResponsePartitionResult { partition_id, error_code, error_message };
+        let result = partition_result(cx, partition_id, elected);
         match results.last_mut().filter(|row| row.topic == topic) {
             Some(row) => row.partition_result.push(result),
             None => results
@@ -104,6 +79,42 @@ pub async fn handle(
         }
     }
     ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() }
+}
+
+/// Converts the controller's result for one partition.
+fn partition_result(
+    cx: &Context,
+    partition_id: i32,
+    elected: Result<Elected, ControllerError>,
+) -> ResponsePartitionResult {
+    let (error_code, error_message) = match elected {
+        Ok(_) => (0, None),
+        // An earlier attempt of this request may have elected the leader.
+        Err(ControllerError::ElectionNotNeeded) if cx.is_sent_again() => (0, None),
+        Err(rejection) => (to_wire::refusal(&rejection).code(), Some(rejection.to_string())),
+    };
+    ResponsePartitionResult { partition_id, error_code, error_message }
+}
+
+/// Fails the whole request. Version 0 has no top-level error code, so each partition gets the error
+/// too.
+fn failed(topics: Vec<RequestTopicPartition>, code: ErrorCode) -> ElectLeadersResponse {
+    ElectLeadersResponse {
+        error_code: code.code(),
+        replica_election_results: rejected(topics, code),
+        ..ElectLeadersResponse::default()
+    }
+}
+
+/// Fails a request that names more than [`NAMED_PARTITIONS_MAX`] partitions.
+fn too_many_partitions(topics: Vec<RequestTopicPartition>) -> ElectLeadersResponse {
+    let mut response = failed(topics, ErrorCode::PolicyViolation);
+    // No version has a top-level message, so the first partition carries it.
+    let rows = &mut response.replica_election_results;
+    if let Some(first) = rows.iter_mut().find_map(|row| row.partition_result.first_mut()) {
+        first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
+    }
+    response
 }
 
 fn rejected(

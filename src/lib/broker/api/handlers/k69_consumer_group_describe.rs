@@ -30,10 +30,8 @@ pub async fn handle(
 ) -> ConsumerGroupDescribeResponse {
     if !cx.node.settings().group_consumer.served {
         let rejected = |group_id| ResponseGroup {
-            error_code: ErrorCode::UnsupportedVersion.code(),
             error_message: Some(NOT_SERVED.to_owned()),
-            group_id,
-            ..ResponseGroup::default()
+            ..failed(group_id, ErrorCode::UnsupportedVersion)
         };
         let groups = request.group_ids.into_iter().map(rejected).collect();
         return ConsumerGroupDescribeResponse {
@@ -44,64 +42,65 @@ pub async fn handle(
 
     let (nameless, named): (Vec<String>, Vec<String>) =
         request.group_ids.into_iter().partition(String::is_empty);
-    let rejected = |group_id| ResponseGroup {
-        error_code: ErrorCode::InvalidGroupId.code(),
-        group_id,
-        ..ResponseGroup::default()
-    };
-    let mut groups: Vec<ResponseGroup> = nameless.into_iter().map(rejected).collect();
+    let mut groups: Vec<ResponseGroup> =
+        nameless.into_iter().map(|group_id| failed(group_id, ErrorCode::InvalidGroupId)).collect();
     for group_id in once(named, String::clone) {
-        if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
-            groups.push(ResponseGroup {
-                error_code: code.code(),
-                group_id,
-                ..ResponseGroup::default()
-            });
-            continue;
-        }
-
-        let operations = if request.include_authorized_operations {
-            cx.operations(AclResource::Group(&group_id))
-        } else {
-            OPERATIONS_OMITTED
-        };
-
-        let describe = |groups: &Groups| {
-            groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some())
-        };
-        let described = match cx.node.group_service.read_group(&group_id, describe).await {
-            Ok(Ok(described)) if !may_describe_topics(cx, &described) => ResponseGroup {
-                error_code: ErrorCode::TopicAuthorizationFailed.code(),
-                error_message: Some(
-                    "The group has described topic(s) that the client is not authorized to \
-                     describe."
-                        .to_owned(),
-                ),
-                group_id,
-                ..ResponseGroup::default()
-            },
-            Ok(Ok(described)) => {
-                ResponseGroup { authorized_operations: operations, ..known(group_id, described) }
-            }
-            Ok(Err(is_classic)) => ResponseGroup {
-                error_code: to_wire::group(GroupError::GroupNotFound).code(),
-                error_message: Some(if is_classic {
-                    format!("Group {group_id} is not a consumer group.")
-                } else {
-                    format!("Group {group_id} not found.")
-                }),
-                group_id,
-                ..ResponseGroup::default()
-            },
-            Err(unavailable) => ResponseGroup {
-                error_code: to_wire::unavailable(unavailable).code(),
-                group_id,
-                ..ResponseGroup::default()
-            },
-        };
-        groups.push(described);
+        groups.push(describe_group(cx, group_id, request.include_authorized_operations).await);
     }
     ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
+}
+
+/// Authorizes and describes one group.
+async fn describe_group(
+    cx: &Context,
+    group_id: String,
+    includes_operations: bool,
+) -> ResponseGroup {
+    if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
+        return failed(group_id, code);
+    }
+    let operations = if includes_operations {
+        cx.operations(AclResource::Group(&group_id))
+    } else {
+        OPERATIONS_OMITTED
+    };
+
+    let describe = |groups: &Groups| {
+        groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some())
+    };
+    let found = cx.node.group_service.read_group(&group_id, describe).await;
+    let described = match found {
+        Ok(Ok(described)) => described,
+        Ok(Err(is_classic)) => return not_found(group_id, is_classic),
+        Err(unavailable) => return failed(group_id, to_wire::unavailable(unavailable)),
+    };
+
+    if !may_describe_topics(cx, &described) {
+        let message =
+            "The group has described topic(s) that the client is not authorized to describe.";
+        return ResponseGroup {
+            error_message: Some(message.to_owned()),
+            ..failed(group_id, ErrorCode::TopicAuthorizationFailed)
+        };
+    }
+    ResponseGroup { authorized_operations: operations, ..known(group_id, described) }
+}
+
+/// Builds the result for a group that is missing or uses the classic protocol.
+fn not_found(group_id: String, is_classic: bool) -> ResponseGroup {
+    let message = if is_classic {
+        format!("Group {group_id} is not a consumer group.")
+    } else {
+        format!("Group {group_id} not found.")
+    };
+    ResponseGroup {
+        error_message: Some(message),
+        ..failed(group_id, to_wire::group(GroupError::GroupNotFound))
+    }
+}
+
+fn failed(group_id: String, code: ErrorCode) -> ResponseGroup {
+    ResponseGroup { error_code: code.code(), group_id, ..ResponseGroup::default() }
 }
 
 /// Returns whether the client may describe every topic in the group's assignments. As in Kafka,

@@ -26,67 +26,20 @@ pub async fn handle(
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
     if request.cursor.as_ref().is_some_and(|cursor| !is_valid(cursor, &request)) {
-        let error_code = ErrorCode::InvalidRequest.code();
-        let topics = once(request.topics, |topic| topic.name.clone()).map(|topic| ResponseTopic {
-            error_code,
-            name: Some(topic.name),
-            ..ResponseTopic::default()
-        });
-        return DescribeTopicPartitionsResponse {
-            topics: topics.collect(),
-            ..DescribeTopicPartitionsResponse::default()
-        };
+        return invalid_cursor(request);
     }
 
     let image = cx.node.image();
     let limit_max = cx.node.settings().request_partitions_max;
     let mut left =
         usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, limit_max.max(1));
-    let from = request.cursor.as_ref().map_or("", |cursor| cursor.topic_name.as_str());
-    let names: BTreeSet<&str> = request
-        .topics
-        .iter()
-        .map(|topic| topic.name.as_str())
-        .filter(|name| *name >= from)
-        .collect();
-
-    // An empty list selects all topics.
-    let may_describe = |name: &str| cx.may(AclOperation::Describe, AclResource::Topic(name));
-    let requested: Box<dyn Iterator<Item = TopicLookup>> = if request.topics.is_empty() {
-        Box::new(
-            image
-                .topics_from(from)
-                .filter(|topic| {
-                    cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
-                })
-                .map(Ok),
-        )
-    } else {
-        Box::new(names.into_iter().map(|name| {
-            may_describe(name)
-                .and_then(|()| image.topic(name).ok_or_else(|| unknown(name)))
-                .map_err(|code| (name, code))
-        }))
-    };
 
     let mut response = DescribeTopicPartitionsResponse::default();
-    for topic in requested {
+    for topic in requested_topics(cx, &image, &request) {
         let topic = match topic {
             Ok(topic) => topic,
             Err((name, code)) => {
-                let operations = if may_describe(name).is_ok() {
-                    cx.operations(AclResource::Topic(name))
-                } else {
-                    OPERATIONS_OMITTED
-                };
-                let none = ResponseTopic {
-                    error_code: code.code(),
-                    name: Some(name.to_owned()),
-                    ..ResponseTopic::default()
-                };
-                response
-                    .topics
-                    .push(ResponseTopic { topic_authorized_operations: operations, ..none });
+                response.topics.push(failed(cx, name, code));
                 continue;
             }
         };
@@ -109,6 +62,67 @@ pub async fn handle(
         }
     }
     response
+}
+
+/// Returns the requested topics in name order, from the cursor on. Each is authorized only when the
+/// iterator reaches it.
+fn requested_topics<'a>(
+    cx: &'a Context,
+    image: &'a ClusterImage,
+    request: &'a DescribeTopicPartitionsRequest,
+) -> Box<dyn Iterator<Item = TopicLookup<'a>> + 'a> {
+    let from = request.cursor.as_ref().map_or("", |cursor| cursor.topic_name.as_str());
+    // An empty list selects all topics.
+    if request.topics.is_empty() {
+        let visible = image.topics_from(from).filter(move |topic| {
+            cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
+        });
+        return Box::new(visible.map(Ok));
+    }
+
+    let names: BTreeSet<&str> = request
+        .topics
+        .iter()
+        .map(|topic| topic.name.as_str())
+        .filter(|name| *name >= from)
+        .collect();
+    Box::new(names.into_iter().map(move |name| find_topic(cx, image, name)))
+}
+
+/// Authorizes and looks up a topic.
+fn find_topic<'a>(cx: &Context, image: &'a ClusterImage, name: &'a str) -> TopicLookup<'a> {
+    cx.may(AclOperation::Describe, AclResource::Topic(name)).map_err(|code| (name, code))?;
+    image.topic(name).ok_or_else(|| (name, unknown(name)))
+}
+
+/// Builds a topic's error result. It has the authorized operations if the client may describe the
+/// topic.
+fn failed(cx: &Context, name: &str, code: ErrorCode) -> ResponseTopic {
+    let resource = AclResource::Topic(name);
+    let operations = match cx.may(AclOperation::Describe, resource) {
+        Ok(()) => cx.operations(resource),
+        Err(_) => OPERATIONS_OMITTED,
+    };
+    ResponseTopic {
+        error_code: code.code(),
+        name: Some(name.to_owned()),
+        topic_authorized_operations: operations,
+        ..ResponseTopic::default()
+    }
+}
+
+/// Fails each requested topic, because the response has no top-level error code.
+fn invalid_cursor(request: DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
+    let error_code = ErrorCode::InvalidRequest.code();
+    let topics = once(request.topics, |topic| topic.name.clone()).map(|topic| ResponseTopic {
+        error_code,
+        name: Some(topic.name),
+        ..ResponseTopic::default()
+    });
+    DescribeTopicPartitionsResponse {
+        topics: topics.collect(),
+        ..DescribeTopicPartitionsResponse::default()
+    }
 }
 
 fn is_valid(cursor: &RequestCursor, request: &DescribeTopicPartitionsRequest) -> bool {

@@ -176,7 +176,20 @@ struct Attempt {
     uncached: Option<Uncached>,
 }
 
+/// The partitions in which one pass may acquire records.
+#[derive(Clone, Copy)]
+enum AcquireFrom {
+    /// The logs have less than `min_bytes`.
+    Nowhere,
+    /// Those in whose queue this fetch is first. Waiting fetches are served in order of arrival, so
+    /// that a slow stream of records is spread over the members.
+    FirstInQueue,
+    /// The fetch has waited for `max_wait_ms`.
+    All,
+}
+
 impl Fetch<'_> {
+    /// Passes over the partitions until it has acquired records, or has no reason to wait longer.
     async fn run(&mut self, wait_ms: u64, late_faults: Option<&LateFaults>) {
         let cx = self.session.cx;
         let waiter = Arc::<Waiter>::default();
@@ -189,31 +202,18 @@ impl Fetch<'_> {
                 return;
             }
 
-            let is_due = now >= began.plus_ms(wait_ms);
-            let may_acquire = is_due || self.has_min_bytes(&partitions, now);
+            let acquire_from = if now >= began.plus_ms(wait_ms) {
+                AcquireFrom::All
+            } else if self.has_min_bytes(&partitions, now) {
+                AcquireFrom::FirstInQueue
+            } else {
+                AcquireFrom::Nowhere
+            };
             let injected = match late_faults {
                 Some(late_faults) => late_faults.take_errors(&waiter),
                 None => InjectedErrors::default(),
             };
-            let mut attempt = Attempt::default();
-            // Waiting fetches are served in order of arrival, so that a slow stream of records is
-            // spread over the members.
-            let mut position = 0;
-            while let Some((id, queued)) = partitions.get(position) {
-                let is_turn = may_acquire && (is_due || queued.is_first());
-                let outcome = match injected.of_partition("", id.0, id.1) {
-                    Some(code) => Err(code.into()),
-                    None => self.attempt(*id, &queued.leader, is_turn, &mut attempt),
-                };
-                match outcome {
-                    Ok(()) => position += 1,
-                    Err(failure) => {
-                        self.fail(*id, failure);
-                        partitions.remove(position);
-                    }
-                }
-            }
-
+            let attempt = self.attempt_all(&mut partitions, acquire_from, &injected);
             if self.is_urgent || !self.slices.is_empty() || partitions.is_empty() {
                 return;
             }
@@ -245,12 +245,41 @@ impl Fetch<'_> {
             }
 
             let wake_at = attempt.next_lock_expiry.map_or(deadline, |expiry| expiry.min(deadline));
-            let _ =
-                tokio::time::timeout(Duration::from_millis(wake_at.ms_since(now)), waiter.woken())
-                    .await;
+            let timeout = Duration::from_millis(wake_at.ms_since(now));
+            let _ = tokio::time::timeout(timeout, waiter.woken()).await;
             // Skipping a long aborted transaction wakes this fetch again and again.
             tokio::task::consume_budget().await;
         }
+    }
+
+    /// Tries each partition once, and removes those that fail.
+    fn attempt_all(
+        &mut self,
+        partitions: &mut Vec<(PartitionId, QueuedFetch)>,
+        acquire_from: AcquireFrom,
+        injected: &InjectedErrors,
+    ) -> Attempt {
+        let mut attempt = Attempt::default();
+        let mut position = 0;
+        while let Some((id, queued)) = partitions.get(position) {
+            let may_acquire = match acquire_from {
+                AcquireFrom::Nowhere => false,
+                AcquireFrom::FirstInQueue => queued.is_first(),
+                AcquireFrom::All => true,
+            };
+            let outcome = match injected.of_partition("", id.0, id.1) {
+                Some(code) => Err(code.into()),
+                None => self.attempt(*id, &queued.leader, may_acquire, &mut attempt),
+            };
+            match outcome {
+                Ok(()) => position += 1,
+                Err(failure) => {
+                    self.fail(*id, failure);
+                    partitions.remove(position);
+                }
+            }
+        }
+        attempt
     }
 
     fn enqueue(&mut self, waiter: &Arc<Waiter>) -> Vec<(PartitionId, QueuedFetch)> {

@@ -35,46 +35,20 @@ pub fn split_by_permission(
     responder: Responder,
     frame: &Bytes,
 ) -> Result<AuthorizedParts, Close> {
-    let all = |is_allowed: bool| {
-        Ok(AuthorizedParts {
-            allowed: is_allowed.then(|| frame.clone()),
-            denied: (!is_allowed).then(|| frame.clone()),
-        })
-    };
-
+    let all = |is_allowed| Ok(unsplit(frame, is_allowed));
     let on_cluster = |operation| cx.has_right(operation, AclResource::Cluster);
-    let may_configure = |kind, name: &str| cx.has_right(AlterConfigs, config_resource(kind, name));
-    let may_delete = |name: &str| cx.has_right(Delete, AclResource::Topic(name));
-    let may_delete_named =
-        |name: &String| may_delete(name) && cx.has_right(Describe, AclResource::Topic(name));
-    let may_delete_topic = |topic: &RequestTopic| match &topic.name {
-        Some(name) => may_delete_named(name),
-        None => cx
-            .node
-            .image()
-            .topic_by_id(topic.topic_id)
-            .is_some_and(|topic| may_delete(topic.name.as_str())),
-    };
-
-    let may_replace = |r: &k33_alter_configs::RequestResource| {
-        let values = r.configs.iter().map(|config| (&config.name, &config.value));
-        may_configure(r.resource_type, &r.resource_name)
-            && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
-    };
-    let may_alter = |r: &k44_incremental_alter_configs::RequestResource| {
-        let added =
-            r.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
-        let values = added.map(|config| (&config.name, &config.value));
-        may_configure(r.resource_type, &r.resource_name)
-            && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
-    };
     match responder.api {
-        Api::AlterConfigs => {
-            split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, may_replace)
-        }
-        Api::IncrementalAlterConfigs => {
-            split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, may_alter)
-        }
+        // Config values are checked even if the client has every permission.
+        Api::AlterConfigs => split(
+            frame,
+            |r: &mut AlterConfigsRequest| &mut r.resources,
+            |resource| may_replace_configs(cx, resource),
+        ),
+        Api::IncrementalAlterConfigs => split(
+            frame,
+            |r: &mut IncrementalAlterConfigsRequest| &mut r.resources,
+            |resource| may_alter_configs(cx, resource),
+        ),
         _ if cx.inside || cx.node.authorizer.is_none() => all(true),
         Api::CreateTopics if on_cluster(Create) => all(true),
         Api::CreateTopics => split(
@@ -83,11 +57,13 @@ pub fn split_by_permission(
             |topic| cx.has_right(Create, AclResource::Topic(&topic.name)),
         ),
         Api::DeleteTopics if on_cluster(Delete) => all(true),
-        Api::DeleteTopics if responder.version < 6 => {
-            split(frame, |r: &mut DeleteTopicsRequest| &mut r.topic_names, may_delete_named)
-        }
+        Api::DeleteTopics if responder.version < 6 => split(
+            frame,
+            |r: &mut DeleteTopicsRequest| &mut r.topic_names,
+            |name: &String| may_delete_by_name(cx, name),
+        ),
         Api::DeleteTopics => {
-            split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic)
+            split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, |topic| may_delete(cx, topic))
         }
         Api::CreatePartitions => split(
             frame,
@@ -97,6 +73,50 @@ pub fn split_by_permission(
         Api::AlterClientQuotas => all(on_cluster(AlterConfigs)),
         Api::ListPartitionReassignments | Api::DescribeQuorum => all(on_cluster(Describe)),
         _ => all(on_cluster(Alter)),
+    }
+}
+
+/// Returns whether a resource of an AlterConfigs request may be forwarded.
+fn may_replace_configs(cx: &Context, resource: &k33_alter_configs::RequestResource) -> bool {
+    let values = resource.configs.iter().map(|config| (&config.name, &config.value));
+    cx.has_right(AlterConfigs, config_resource(resource.resource_type, &resource.resource_name))
+        && check_cordon(cx, resource.resource_type, &resource.resource_name, values).is_ok()
+}
+
+/// Returns whether a resource of an IncrementalAlterConfigs request may be forwarded.
+fn may_alter_configs(
+    cx: &Context,
+    resource: &k44_incremental_alter_configs::RequestResource,
+) -> bool {
+    let added =
+        resource.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
+    let values = added.map(|config| (&config.name, &config.value));
+    cx.has_right(AlterConfigs, config_resource(resource.resource_type, &resource.resource_name))
+        && check_cordon(cx, resource.resource_type, &resource.resource_name, values).is_ok()
+}
+
+/// Returns whether the client may delete a topic that it identifies by name or by id.
+fn may_delete(cx: &Context, requested: &RequestTopic) -> bool {
+    if let Some(name) = &requested.name {
+        return may_delete_by_name(cx, name);
+    }
+    let image = cx.node.image();
+    let Some(topic) = image.topic_by_id(requested.topic_id) else { return false };
+    cx.has_right(Delete, AclResource::Topic(topic.name.as_str()))
+}
+
+/// Deletion by name also needs Describe, because its result reveals whether the topic exists.
+fn may_delete_by_name(cx: &Context, name: &str) -> bool {
+    let topic = AclResource::Topic(name);
+    cx.has_right(Delete, topic) && cx.has_right(Describe, topic)
+}
+
+/// Allows or denies the whole request.
+fn unsplit(frame: &Bytes, is_allowed: bool) -> AuthorizedParts {
+    if is_allowed {
+        AuthorizedParts { allowed: Some(frame.clone()), denied: None }
+    } else {
+        AuthorizedParts { allowed: None, denied: Some(frame.clone()) }
     }
 }
 
@@ -110,7 +130,7 @@ fn split<R: ApiRequest, T>(
     let mut request = R::get(R::API.version(header.version), &mut body).map_err(|_| Close)?;
     let (allowed, denied): (Vec<T>, Vec<T>) = items(&mut request).drain(..).partition(is_allowed);
     if denied.is_empty() {
-        return Ok(AuthorizedParts { allowed: Some(frame.clone()), denied: None });
+        return Ok(unsplit(frame, true));
     }
     let mut encode = |part: Vec<T>| {
         *items(&mut request) = part;
