@@ -41,6 +41,41 @@ pub fn plan(
     brokers: &[BrokerId],
     cordoned: &BTreeSet<BrokerId>,
 ) -> Result<Vec<ReplicaChange>, ToolError> {
+    let allowed = allowed_brokers(cluster, brokers)?;
+    let hosts = cluster.brokers.iter().map(|(id, broker)| Host {
+        id: *id,
+        rack: broker.rack.as_deref(),
+        is_active: true,
+    });
+    let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
+    let mut placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
+    let mut changes = Vec::new();
+    for partition in partitions {
+        let count = count.unwrap_or(partition.replicas.len());
+        let is_usable = |id: &BrokerId| !cordoned.contains(id) || partition.replicas.contains(id);
+        let usable: BTreeSet<BrokerId> = allowed.iter().copied().filter(is_usable).collect();
+        let current = CurrentReplicas {
+            replicas: &partition.replicas,
+            in_sync: &partition.in_sync,
+            leader: partition.leader,
+        };
+        let Some(to) = choose(&mut placement, current, count, &usable) else {
+            return Err(too_few_brokers(topic, count, &allowed, &usable));
+        };
+        changes.push(ReplicaChange {
+            tp: topic.tp(partition),
+            from: partition.replicas.clone(),
+            to,
+        });
+    }
+    Ok(changes)
+}
+
+/// Returns `brokers`, or all live brokers if it is empty. Fails if one of them is not live.
+fn allowed_brokers(
+    cluster: &Cluster,
+    brokers: &[BrokerId],
+) -> Result<BTreeSet<BrokerId>, ToolError> {
     let allowed: BTreeSet<BrokerId> = if brokers.is_empty() {
         cluster.brokers.keys().copied().collect()
     } else {
@@ -53,48 +88,35 @@ pub fn plan(
         );
         return Err(ToolError::new(ToolErrorKind::UnknownBroker, text));
     }
+    Ok(allowed)
+}
 
-    let hosts = cluster.brokers.iter().map(|(id, broker)| Host {
-        id: *id,
-        rack: broker.rack.as_deref(),
-        is_active: true,
-    });
-    let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
-    let mut placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
-    let mut moves = Vec::new();
-    for partition in partitions {
-        let count = count.unwrap_or(partition.replicas.len());
-        let is_usable = |id: &BrokerId| !cordoned.contains(id) || partition.replicas.contains(id);
-        let usable: BTreeSet<BrokerId> = allowed.iter().copied().filter(is_usable).collect();
-        let current = CurrentReplicas {
-            replicas: &partition.replicas,
-            in_sync: &partition.in_sync,
-            leader: partition.leader,
-        };
-        let Some(to) = choose(&mut placement, current, count, &usable) else {
-            if usable != allowed {
-                let text = format!(
-                    "topic '{}': replication factor {count} exceeds the count of {} brokers that \
-                     can take the replicas (cordoned: {})",
-                    topic.name,
-                    usable.len(),
-                    list_of(&allowed - &usable)
-                );
-                return Err(ToolError::new(ToolErrorKind::TooFewBrokers, text)
-                    .hint("add a broker, or clear cordoned.log.dirs on one"));
-            }
-            let text = format!(
-                "topic '{}': replication factor {count} exceeds the broker count of {} (ids: {})",
-                topic.name,
-                allowed.len(),
-                list_of(allowed)
-            );
-            return Err(ToolError::new(ToolErrorKind::TooFewBrokers, text)
-                .hint("list brokers with 'klog cluster info'"));
-        };
-        moves.push(ReplicaChange { tp: topic.tp(partition), from: partition.replicas.clone(), to });
+/// Returns the error for a replication factor of `count`. The `allowed` brokers that are not
+/// `usable` are cordoned.
+fn too_few_brokers(
+    topic: &TopicInfo,
+    count: usize,
+    allowed: &BTreeSet<BrokerId>,
+    usable: &BTreeSet<BrokerId>,
+) -> ToolError {
+    if usable != allowed {
+        let text = format!(
+            "topic '{}': replication factor {count} exceeds the count of {} brokers that can take \
+             the replicas (cordoned: {})",
+            topic.name,
+            usable.len(),
+            list_of(allowed - usable)
+        );
+        return ToolError::new(ToolErrorKind::TooFewBrokers, text)
+            .hint("add a broker, or clear cordoned.log.dirs on one");
     }
-    Ok(moves)
+    let text = format!(
+        "topic '{}': replication factor {count} exceeds the broker count of {} (ids: {})",
+        topic.name,
+        allowed.len(),
+        list_of(allowed)
+    );
+    ToolError::new(ToolErrorKind::TooFewBrokers, text).hint("list brokers with 'klog cluster info'")
 }
 
 /// The state of a partition before the reassignment.

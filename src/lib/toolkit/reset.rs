@@ -112,20 +112,7 @@ impl ResetPlan {
         let group = GroupState::fetch(&admin, group).await?;
         require_inactive(&group.info)?;
         let scope = scope(client, &group, target, topics).await?;
-        let committed = &group.committed;
-        let sources: Commits = match target {
-            ResetTarget::Offset(_) => Commits::new(),
-            ResetTarget::Current => committed.clone(),
-            ResetTarget::Shift(by) => committed
-                .iter()
-                .map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by))))
-                .collect_map(),
-            ResetTarget::File { offsets, .. } => offsets
-                .iter()
-                .map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset)))
-                .collect_map(),
-            ResetTarget::Group(other) => fetch_offsets(&admin, other).await?,
-        };
+        let sources = source_commits(&admin, &group, target).await?;
 
         let is_position = matches!(target, ResetTarget::Offset(_));
         let tps: Vec<TopicPartition> = match &scope {
@@ -152,17 +139,8 @@ impl ResetPlan {
             return Err(nothing_to_reset(&group, target, topics));
         }
 
-        // An export lacks the partitions that had no committed offset at the time.
-        let planned_topics = BTreeSet::from_iter(offsets.keys().map(|tp| &tp.topic));
-        let siblings =
-            committed.keys().filter(|tp| scope.is_none() && planned_topics.contains(&tp.topic));
-        let skipped: Vec<_> =
-            scope.iter().flatten().chain(siblings).filter(|tp| !offsets.contains_key(tp)).collect();
-        if !skipped.is_empty() && !is_position {
-            reporter.warn(&format!(
-                "skipping partitions with no offset to reset to: {}",
-                list_of(skipped)
-            ));
+        if !is_position {
+            warn_skipped(&group, scope.as_deref(), &offsets, reporter);
         }
         Ok(ResetPlan { offsets, group, sources })
     }
@@ -243,6 +221,50 @@ impl ResetPlan {
             .filter(|old| **old != commit || owner(old) != Some(CheckpointOwner::Mirror));
         let metadata = replaced.and_then(|old| checkpoint::metadata_after_reset(&old.metadata));
         CommittedOffset { metadata: metadata.unwrap_or(commit.metadata), ..commit }
+    }
+}
+
+/// Returns the commits that the new offsets come from. A position in the log has none.
+async fn source_commits(
+    admin: &Admin,
+    group: &GroupState,
+    target: &ResetTarget,
+) -> Result<Commits, ToolError> {
+    Ok(match target {
+        ResetTarget::Offset(_) => Commits::new(),
+        ResetTarget::Current => group.committed.clone(),
+        ResetTarget::Shift(by) => group
+            .committed
+            .iter()
+            .map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by))))
+            .collect_map(),
+        ResetTarget::File { offsets, .. } => offsets
+            .iter()
+            .map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset)))
+            .collect_map(),
+        ResetTarget::Group(other) => fetch_offsets(admin, other).await?,
+    })
+}
+
+/// Warns about the partitions that the user may expect to be reset, but that get no new offset.
+fn warn_skipped(
+    group: &GroupState,
+    scope: Option<&[TopicPartition]>,
+    offsets: &GroupOffsets,
+    reporter: &dyn Reporter,
+) {
+    let mut skipped: Vec<&TopicPartition> = match scope {
+        Some(scope) => scope.iter().collect(),
+        // An export lacks the partitions that had no committed offset at the time.
+        None => {
+            let planned_topics = BTreeSet::from_iter(offsets.keys().map(|tp| &tp.topic));
+            group.committed.keys().filter(|tp| planned_topics.contains(&tp.topic)).collect()
+        }
+    };
+    skipped.retain(|tp| !offsets.contains_key(*tp));
+    if !skipped.is_empty() {
+        reporter
+            .warn(&format!("skipping partitions with no offset to reset to: {}", list_of(skipped)));
     }
 }
 

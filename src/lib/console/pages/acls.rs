@@ -91,14 +91,7 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
         )));
     }
 
-    // The form has a set of checkboxes for each resource type.
-    let operations = request
-        .all(kind.name())
-        .map(AclOperation::of_name)
-        .collect::<Option<Vec<_>>>()
-        .filter(|all| !all.is_empty());
-    let operations =
-        operations.ok_or_else(|| PageError::invalid("select at least one operation"))?;
+    let operations = selected_operations(request, kind)?;
     let permission = Permission::of_name(request.text("permission"))
         .ok_or_else(|| PageError::invalid("select allow or deny"))?;
     let host = request.text("host").trim();
@@ -110,9 +103,10 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
         permission,
     )?;
     if request.has("preview") {
-        let command = operations
-            .iter()
-            .fold(request.command("acl add"), |command, operation| command.arg(operation.name()));
+        let mut command = request.command("acl add");
+        for operation in &operations {
+            command = command.arg(operation.name());
+        }
         let command = command
             .flag("--user", user)
             .flag(flag, if is_cluster { "" } else { name })
@@ -123,15 +117,7 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
     }
 
     if permission == Permission::Deny && !request.has("confirmed") {
-        let sentences =
-            Vec::from_iter(added.iter().map(|acl| visible(&acl.to_string()))).join("\n");
-        return render::confirm(
-            format!(
-                "A deny ACL overrides all allow ACLs, and applies to running clients. Add it?\n\n\
-                 {sentences}"
-            ),
-            "on",
-        );
+        return confirm_deny(&added);
     }
 
     let results = request.console.dedicated_client().await?.admin().create_acls(&added).await?;
@@ -144,6 +130,24 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
         )));
     }
     render::done(format!("Added {}", count_of(added.len() as u64, "ACL")), "/acls".to_owned())
+}
+
+/// Returns the checked operations. The form has a set of checkboxes for each resource type.
+fn selected_operations(request: &PageRequest, kind: ResourceKind) -> Result<Vec<AclOperation>> {
+    let operations: Option<Vec<_>> = request.all(kind.name()).map(AclOperation::of_name).collect();
+    match operations {
+        Some(operations) if !operations.is_empty() => Ok(operations),
+        Some(_) | None => Err(PageError::invalid("select at least one operation")),
+    }
+}
+
+fn confirm_deny(added: &[Acl]) -> Result<Response> {
+    let sentences = Vec::from_iter(added.iter().map(|acl| visible(&acl.to_string()))).join("\n");
+    let question = format!(
+        "A deny ACL overrides all allow ACLs, and applies to running clients. Add it?\n\n\
+         {sentences}"
+    );
+    render::confirm(question, "on")
 }
 
 pub async fn remove(request: &PageRequest) -> Result<Response> {

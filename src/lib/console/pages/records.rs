@@ -1,6 +1,7 @@
 //! The record list: its page, the stream that fills it, and exports.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use axum::http::header;
@@ -20,6 +21,7 @@ use crate::toolkit::backward_search::{Order, Page};
 use crate::toolkit::format::csv_output::CsvWriter;
 use crate::toolkit::format::jsonl;
 use crate::toolkit::format::record::RecordView;
+use crate::toolkit::range_reader::Ranges;
 
 const PAGE_LEN: usize = 50;
 /// A search stops at the first complete round of windows after this time, and offers to continue.
@@ -63,31 +65,44 @@ fn send(output: &Output, event: &Value) -> Result<()> {
 /// Sends one page. A live tail then keeps sending the newest page of the records that were appended
 /// since.
 fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> Result<()> {
-    let mut cursor = parse_cursor(request.text(if query.order == Order::OldestFirst {
-        "after"
-    } else {
-        "before"
-    }))?;
+    let cursor_param = if query.order == Order::OldestFirst { "after" } else { "before" };
+    let cursor = parse_cursor(request.text(cursor_param))?;
     let format_query = request.query(FORMAT_PARAMS);
-    let mut scanner = Scanner::new(&request.console, query, output)?;
-    let mut shown_ends = BTreeMap::new();
+    let scanner = Scanner::new(&request.console, query, output)?;
+    let mut stream =
+        RowStream { query, output, scanner, format_query, cursor, shown_ends: BTreeMap::new() };
     loop {
-        let (ranges, unavailable) = output.wait(Box::pin(query.ranges(&scanner.client)))??;
+        stream.send_page()?;
+        if !request.has("tail") {
+            return Ok(());
+        }
+        stream.cursor.clear();
+        output.wait(tokio::time::sleep(TAIL_INTERVAL))?;
+    }
+}
+
+/// The state of one response of [`scan()`].
+struct RowStream<'a> {
+    query: &'a RecordQuery,
+    output: &'a Output,
+    scanner: Scanner<'a>,
+    /// The query string that passes the selected formats on to the links of the rows.
+    format_query: String,
+    /// The offset at which the list continues in each partition.
+    cursor: BTreeMap<i32, i64>,
+    /// The end offsets at the time of the previous page. A live tail reads only later records.
+    shown_ends: BTreeMap<i32, i64>,
+}
+
+impl RowStream<'_> {
+    /// Sends an event before each round of windows, and one when the page is done.
+    fn send_page(&mut self) -> Result<()> {
+        let query = self.query;
+        let (ranges, unavailable) =
+            self.output.wait(Box::pin(query.ranges(&self.scanner.client)))??;
         let unavailable = unavailable
             .map(|error| format!("The records of unavailable partitions are missing: {error}"));
-        let mut unread = BTreeMap::new();
-        for (tp, range) in &ranges {
-            let index = tp.partition.get();
-            let end = range.end.get();
-            let shown_end = shown_ends.insert(index, end).unwrap_or(0);
-            let start = range.start.get().max(shown_end);
-            let range = match (query.order, cursor.get(&index)) {
-                (_, None) => start..end,
-                (Order::NewestFirst, Some(before)) => start..end.min(*before),
-                (Order::OldestFirst, Some(after)) => start.max(*after)..end,
-            };
-            unread.insert(index, range);
-        }
+        let unread = self.take_unread(&ranges);
 
         let mut page = Page::<Row>::new(unread, PAGE_LEN, query.order);
         let started = Instant::now();
@@ -101,32 +116,47 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
                 rows.push(row.json(query.formats));
             }
             wanted -= rows.len();
-            cursor.extend(page.cursor());
+            self.cursor.extend(page.cursor());
             let done = wanted == 0 || page.is_finished() || started.elapsed() > SEARCH_TIME;
 
-            let context =
-                json!({ "topic": query.topic.as_str(), "formats": format_query, "rows": rows });
+            let context = json!({
+                "topic": query.topic.as_str(),
+                "formats": self.format_query,
+                "rows": rows,
+            });
             let event = json!({
                 "rows": render::fragment("record_rows", &context)?,
                 "scanned": total - page.unread_count(),
                 "total": total,
-                "cursor": (!page.is_finished()).then(|| format_cursor(&cursor)),
-                "warnings": Vec::from_iter(scanner.warnings().chain(unavailable.clone())),
+                "cursor": (!page.is_finished()).then(|| format_cursor(&self.cursor)),
+                "warnings": Vec::from_iter(self.scanner.warnings().chain(unavailable.clone())),
                 "done": done,
                 "full": wanted == 0,
             });
-            send(output, &event)?;
+            send(self.output, &event)?;
             if done {
-                break;
+                return Ok(());
             }
-            scanner.read_windows(&mut page, &ranges, |view, jq| Some(Row::of(view, jq)))?;
+            self.scanner.read_windows(&mut page, &ranges, |view, jq| Some(Row::of(view, jq)))?;
         }
+    }
 
-        if !request.has("tail") {
-            return Ok(());
+    /// Returns the parts of `ranges` that the next page may cover, and counts them as shown.
+    fn take_unread(&mut self, ranges: &Ranges) -> BTreeMap<i32, Range<i64>> {
+        let mut unread = BTreeMap::new();
+        for (tp, range) in ranges {
+            let index = tp.partition.get();
+            let end = range.end.get();
+            let shown_end = self.shown_ends.insert(index, end).unwrap_or(0);
+            let start = range.start.get().max(shown_end);
+            let range = match (self.query.order, self.cursor.get(&index)) {
+                (_, None) => start..end,
+                (Order::NewestFirst, Some(before)) => start..end.min(*before),
+                (Order::OldestFirst, Some(after)) => start.max(*after)..end,
+            };
+            unread.insert(index, range);
         }
-        cursor.clear();
-        output.wait(tokio::time::sleep(TAIL_INTERVAL))?;
+        unread
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::response::Response;
 use serde_json::{Value, json};
 
-use crate::client::{ConfigResource, Isolation, NewTopic, TopicInfo, Topics};
+use crate::client::{Admin, ConfigResource, Isolation, NewTopic, TopicInfo, Topics};
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::scan::query::{format_cursor, parse_cursor};
@@ -15,7 +15,7 @@ use crate::toolkit::format::text::count_of;
 use crate::toolkit::offsets::{self, Watermarks};
 use crate::toolkit::topic_config::policy_of;
 use crate::toolkit::{retention, state_topics};
-use crate::types::Offset;
+use crate::types::{Offset, TopicName, TopicPartition};
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
@@ -160,39 +160,12 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
     let topic = client.refresh_topic(&name, false).await?;
     check_changeable(request, &topic)?;
     let admin = client.admin();
-    let configs = admin.try_configs_of(ConfigResource::topic(name.as_str()), false).await;
-    // The broker also rejects this, but without a reason.
-    if policy_of(&configs.unwrap_or_default()) == "compact" {
-        let advice = state_topics::dependents(&name)
-            .unwrap_or_else(|| "first set its cleanup.policy to compact,delete".to_owned());
-        return Err(PageError::invalid(format!("cannot purge compacted topic '{name}': {advice}")));
-    }
+    check_not_compacted(&admin, &name).await?;
 
-    let tps = offsets::list_partitions(
-        &client,
-        name.as_str(),
-        partition.map(|partition| BTreeSet::from([partition])).as_ref(),
-    )
-    .await?;
+    let selected = partition.map(|partition| BTreeSet::from([partition]));
+    let tps = offsets::list_partitions(&client, name.as_str(), selected.as_ref()).await?;
     if !request.has("confirmed") {
-        let watermarks =
-            Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?.require_all()?;
-        let total: i64 = tps
-            .iter()
-            .filter_map(|tp| watermarks.of(tp))
-            .map(|(start, end)| (end - start).get())
-            .sum();
-        if total == 0 {
-            return render::message("There are no records to delete".to_owned());
-        }
-        let records = count_of(total.unsigned_abs(), "record");
-        let partitions = count_of(tps.len() as u64, "partition");
-        let ends =
-            watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
-        return render::confirm(
-            format!("Permanently delete {records} from {partitions} of {name}?"),
-            &format_cursor(&ends),
-        );
+        return confirm_purge(&admin, &name, &tps).await;
     }
 
     let ends = parse_cursor(request.text("confirmed"))?;
@@ -213,6 +186,40 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
     render::done(
         format!("Purged {} of {name}", count_of(results.len() as u64, "partition")),
         format!("/topics/{name}"),
+    )
+}
+
+/// Fails for a topic whose only cleanup policy is compaction.
+async fn check_not_compacted(admin: &Admin, name: &TopicName) -> Result<()> {
+    let configs = admin.try_configs_of(ConfigResource::topic(name.as_str()), false).await;
+    // The broker also rejects this, but without a reason.
+    if policy_of(&configs.unwrap_or_default()) == "compact" {
+        let advice = state_topics::dependents(name)
+            .unwrap_or_else(|| "first set its cleanup.policy to compact,delete".to_owned());
+        return Err(PageError::invalid(format!("cannot purge compacted topic '{name}': {advice}")));
+    }
+    Ok(())
+}
+
+/// Asks whether to delete the current records. The confirmation carries their end offsets.
+async fn confirm_purge(
+    admin: &Admin,
+    name: &TopicName,
+    tps: &[TopicPartition],
+) -> Result<Response> {
+    let watermarks =
+        Watermarks::fetch(admin, tps, Isolation::ReadUncommitted).await?.require_all()?;
+    let total: i64 =
+        tps.iter().filter_map(|tp| watermarks.of(tp)).map(|(start, end)| (end - start).get()).sum();
+    if total == 0 {
+        return render::message("There are no records to delete".to_owned());
+    }
+    let records = count_of(total.unsigned_abs(), "record");
+    let partitions = count_of(tps.len() as u64, "partition");
+    let ends = watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
+    render::confirm(
+        format!("Permanently delete {records} from {partitions} of {name}?"),
+        &format_cursor(&ends),
     )
 }
 

@@ -114,7 +114,7 @@ pub struct Copier<'a> {
     /// Identifies the filter in the checkpoints of a transactional copy.
     pub filter_hash: Option<u64>,
     /// The group to which each transaction commits its source offsets. `None` without transactions.
-    positions: Option<GroupMetadata>,
+    checkpoint_group: Option<GroupMetadata>,
     committed_at: Instant,
     stall: StallMonitor<'a>,
     /// `None` if the user accepts a loss of records.
@@ -167,7 +167,7 @@ impl<'a> Copier<'a> {
             bytes: 0,
             burst: Burst::default(),
             filter_hash: None,
-            positions: txn.map(GroupMetadata::of_group),
+            checkpoint_group: txn.map(GroupMetadata::of_group),
             committed_at: Instant::now(),
             expiry: Some(ExpiryCheck::default()),
             schema_ids: None,
@@ -275,7 +275,7 @@ impl<'a> Copier<'a> {
         mut on_progress: impl FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
         let mut idle = false;
-        self.stall.cancellation = self.positions.as_ref().map(|_| cancellation.clone());
+        self.stall.cancellation = self.checkpoint_group.as_ref().map(|_| cancellation.clone());
         loop {
             if self.open.is_empty() && !self.follows {
                 return Ok(CopyOutcome::Done);
@@ -284,7 +284,7 @@ impl<'a> Copier<'a> {
                 return Ok(CopyOutcome::Yielded);
             }
             self.check()?;
-            if self.positions.is_some() && self.committed_at.elapsed() >= COMMIT_INTERVAL {
+            if self.checkpoint_group.is_some() && self.committed_at.elapsed() >= COMMIT_INTERVAL {
                 self.next_transaction()?;
             }
             on_progress(self.stored());
@@ -387,17 +387,15 @@ impl<'a> Copier<'a> {
         self.ends.get(tp).copied().flatten()
     }
 
-    fn write(
+    /// Handles a truncation of the source or a gap in it, if one precedes the fetched records.
+    fn check_continuity(
         &mut self,
         fetched: &Fetched,
-        mut filter: Option<&mut Predicate<'_>>,
+        end: Option<Offset>,
     ) -> Result<(), ToolError> {
         let tp = fetched.tp();
-        let end = self.end(tp);
-        if let Some(rewound) = fetched.rewound()
-            && self.writers.contains_key(&tp.topic)
-        {
-            if self.positions.is_some() {
+        if let Some(rewound) = fetched.rewound() {
+            if self.checkpoint_group.is_some() {
                 return Err(source_truncated(tp, rewound.end));
             }
             // Records from before the truncation may still be in flight.
@@ -407,15 +405,29 @@ impl<'a> Copier<'a> {
             }
         }
 
-        if let Some(skipped) = fetched.skipped()
-            && self.writers.contains_key(&tp.topic)
-        {
+        if let Some(skipped) = fetched.skipped() {
             self.on_gap(tp, skipped.start..skipped.end.min(end.unwrap_or(skipped.end)));
+        }
+        Ok(())
+    }
+
+    /// Passes the fetched records to the producer. Stops at the end offset, or at the first record
+    /// that cannot be copied.
+    fn write(
+        &mut self,
+        fetched: &Fetched,
+        mut filter: Option<&mut Predicate<'_>>,
+    ) -> Result<(), ToolError> {
+        let tp = fetched.tp();
+        let end = self.end(tp);
+        if self.writers.contains_key(&tp.topic) {
+            self.check_continuity(fetched, end)?;
         }
 
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
         offsets::warn_rewound(self.reporter, fetched);
         let mut bytes = 0;
+        // Only a record that is older than all checked ones needs another check.
         let mut oldest_checked = ExpiryCheck::checked_before();
         let mut conflict = None;
         let flow = fetched.for_each(|record| {
@@ -650,7 +662,7 @@ impl<'a> Copier<'a> {
 
         let checkpoints: BTreeMap<TopicPartition, (Offset, OffsetMap)> = checkpoints.collect_map();
         drop(delivery_state);
-        if let Some(group) = &self.positions {
+        if let Some(group) = &self.checkpoint_group {
             // Store both topic ids, because a topic may be recreated before the commit.
             let committed = |tp: &TopicPartition, offset, offset_map: &OffsetMap| {
                 let end_min = Some(offset_map.end_min()).filter(|end| *end > Offset::ZERO);
@@ -730,7 +742,7 @@ impl<'a> Copier<'a> {
     /// Call it before copying any record. A deposed coordinator may serve stale offsets, but cannot
     /// accept a commit.
     pub fn verify_coordinator(&self, tp: &TopicPartition) -> Result<(), ClientError> {
-        let Some(group) = &self.positions else { return Ok(()) };
+        let Some(group) = &self.checkpoint_group else { return Ok(()) };
         self.to.wait(async {
             self.producer
                 .send_offsets(group, &[(tp.clone(), CommittedOffset::at(Offset::ZERO))])

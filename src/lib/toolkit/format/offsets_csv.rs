@@ -25,74 +25,92 @@ type Fields = (Option<String>, [String; 3]);
 /// Parses a table with a header, or lines of `[group,]topic,partition,offset`. Skips other groups.
 /// Errors include the line number.
 pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
-    let is_data = |line: &str| {
-        fields(line).is_some_and(|(_, [_, partition, _])| integer(&partition).is_some())
-    };
-    let title_len = text
-        .lines()
-        .take_while(|line| !is_data(line))
-        .position(|line| Header::parse(line).is_some());
     // If so, the first column holds groups, whatever its name.
     let starts_with_group =
         text.lines().filter_map(fields).any(|(first, _)| first.as_deref() == Some(group));
-    let mut positions = GroupOffsets::new();
-    let mut header = None;
-    let mut has_groups = None;
-    let mut lines = (1..).zip(text.lines()).skip(title_len.unwrap_or(0));
+    let mut table = Table { group, header: None, has_groups: None, offsets: GroupOffsets::new() };
+    let mut lines = (1..).zip(text.lines()).skip(title_lines_count(text));
     while let Some((number, line)) = lines.next() {
         let is_comment = line.trim_start().starts_with('#') && !line.starts_with(group)
             || number == 1 && line.starts_with("sep=");
         if is_comment || line.trim_matches([',', ';', ' ', '\t', '"']).is_empty() {
             continue;
         }
-        if let Some(found) = Header::parse(line) {
-            header = Some(Header {
-                group: found
-                    .group
-                    .or((starts_with_group && found.columns == [1, 2, 3]).then_some(0)),
-                ..found
-            });
+        if let Some(mut header) = Header::parse(line) {
+            if header.group.is_none() && starts_with_group && header.columns == [1, 2, 3] {
+                header.group = Some(0);
+            }
+            table.header = Some(header);
             continue;
         }
+        if let Err(reason) = table.add_row(line, lines.by_ref().map(|(_, line)| line)) {
+            return Err(ToolError::invalid(format!("line {number}: '{line}' {reason}")));
+        }
+    }
+    Ok(table.offsets)
+}
 
-        let wrong = |what: &str| ToolError::invalid(format!("line {number}: '{line}' {what}"));
-        let unreadable = || match header {
-            Some(_) => wrong(
+/// Returns the number of lines above the header, or 0 if no header precedes the data.
+fn title_lines_count(text: &str) -> usize {
+    let mut before_data = text.lines().take_while(|line| !is_data(line));
+    before_data.position(|line| Header::parse(line).is_some()).unwrap_or(0)
+}
+
+fn is_data(line: &str) -> bool {
+    fields(line).is_some_and(|(_, [_, partition, _])| integer(&partition).is_some())
+}
+
+/// The rows that have been read so far.
+struct Table<'a> {
+    /// The group whose offsets are collected.
+    group: &'a str,
+    header: Option<Header>,
+    /// Whether the rows name a group. The first row decides.
+    has_groups: Option<bool>,
+    offsets: GroupOffsets,
+}
+
+impl Table<'_> {
+    /// Adds the row that starts with `line`, and may continue on the `next` lines. An error
+    /// completes a sentence whose subject is the line.
+    fn add_row<'l>(
+        &mut self,
+        line: &str,
+        next: impl Iterator<Item = &'l str>,
+    ) -> Result<(), String> {
+        let (row, unreadable) = match &self.header {
+            Some(header) => (
+                header.fields(line, next),
                 "does not have a topic, a partition number and a whole offset in the columns of \
                  the header",
             ),
-            None => wrong("is not in the format topic,partition,offset"),
+            None => (fields(line), "is not in the format topic,partition,offset"),
         };
-        let fields = match &header {
-            Some(header) => header.fields(line, lines.by_ref().map(|(_, line)| line)),
-            None => fields(line),
-        };
-        let (named, [topic, partition, offset]) = fields.ok_or_else(unreadable)?;
-        let (partition, offset) =
-            integer(&partition).zip(integer(&offset)).ok_or_else(unreadable)?;
+        let (group, [topic, partition, offset]) = row.ok_or(unreadable)?;
+        let (partition, offset) = integer(&partition).zip(integer(&offset)).ok_or(unreadable)?;
 
         // `t,0,1,000` would otherwise be read as a line of group t.
-        let expects_group = *has_groups.get_or_insert(named.is_some());
-        if expects_group != named.is_some() {
-            return Err(wrong("has a different number of fields than the previous lines"));
+        let expects_group = *self.has_groups.get_or_insert(group.is_some());
+        if expects_group != group.is_some() {
+            return Err("has a different number of fields than the previous lines".to_owned());
         }
-        match named.as_deref() {
-            Some("") => return Err(wrong("has an empty group")),
-            Some(other) if other != group => continue,
+        match group.as_deref() {
+            Some("") => return Err("has an empty group".to_owned()),
+            Some(other) if other != self.group => return Ok(()),
             _ => {}
         }
 
-        let (tp, offset) = position(&topic, partition, offset).ok_or_else(unreadable)?;
-        let replaced = positions.insert(tp.clone(), offset);
+        let (tp, offset) = committed_offset(&topic, partition, offset).ok_or(unreadable)?;
+        let replaced = self.offsets.insert(tp.clone(), offset);
         if let Some(before) = replaced
             && before != offset
         {
-            return Err(wrong(&format!(
+            return Err(format!(
                 "conflicts with an earlier line that sets {tp} to offset {before}"
-            )));
+            ));
         }
+        Ok(())
     }
-    Ok(positions)
 }
 
 /// The layout that a header row describes.
@@ -163,7 +181,7 @@ fn integer(text: &str) -> Option<i64> {
     text.strip_suffix(".0").or_else(|| text.strip_suffix(".00")).unwrap_or(text).parse().ok()
 }
 
-fn position(topic: &str, partition: i64, offset: i64) -> Option<(TopicPartition, Offset)> {
+fn committed_offset(topic: &str, partition: i64, offset: i64) -> Option<(TopicPartition, Offset)> {
     let tp = TopicPartition {
         topic: TopicName::new(topic).ok()?,
         partition: PartitionIndex::new(partition.try_into().ok()?)?,

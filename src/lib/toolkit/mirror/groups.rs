@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checkpoints, GROUP_PREFIX, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
-    ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently,
+    Admin, ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently,
 };
 use crate::toolkit::copy::offset_map::OffsetMap;
 use crate::toolkit::error::Context;
@@ -20,6 +20,22 @@ const RESTARTS_MAX: u32 = 3;
 
 type CommittedOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 type GroupKinds = BTreeMap<String, GroupKind>;
+/// A group and its offsets in the source.
+type SourceGroup<'a> = (&'a String, CommittedOffsets);
+
+/// What decides a group's new offset in one partition of the target.
+struct PartitionOffsets<'a> {
+    tp: &'a TopicPartition,
+    /// The group's offset in the source.
+    committed: &'a CommittedOffset,
+    /// The group's offset in the target, unless it is beyond the end.
+    existing: Option<&'a CommittedOffset>,
+    /// The source offset up to which the partition is mirrored.
+    mirrored_to: Offset,
+    offset_map: &'a OffsetMap,
+    target_start: Offset,
+    target_end: Offset,
+}
 
 impl Mirror<'_> {
     /// Syncs the selected groups and adds those that changed to `synced`. If a broker is
@@ -33,51 +49,16 @@ impl Mirror<'_> {
             return Ok(());
         }
         let source_admin = self.from.client.admin();
-        let (wanted, mut complete) = self.selected_groups()?;
+        let (selected, listed) = self.selected_groups()?;
         let tps: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let mut ends = self.to.watermarks(&tps)?;
-        let mut unknown: BTreeMap<TopicPartition, ClientError> =
+        let mut unknown_ends: BTreeMap<TopicPartition, ClientError> =
             ends.failed.drain(..).collect_map();
 
         // Follow mode mirrors a deleted target again and syncs its groups then.
-        unknown.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
-        let read = self.from.wait(concurrently(wanted.keys().map(async |group| {
-            let mut committed = source_admin.group_offsets(group, Some(&tps)).await?;
-            let unsure = self.rewind_to_truncation(&mut committed, checkpoints).await?;
-            Ok::<_, ClientError>((committed, unsure))
-        })));
-        let mut groups = Vec::new();
-        for ((group, kind), read) in wanted.iter().zip(read) {
-            match read {
-                _ if *kind == GroupKind::Share => {
-                    self.skip(Skipped::Group(group.clone()), share_group_error(group))
-                }
-                Err(error) => {
-                    let skipped =
-                        self.skip_unless_retriable(Skipped::Group(group.clone()), error.into());
-                    complete = skipped.and(complete);
-                }
-                Ok((committed, unsure)) => {
-                    if let Some(error) = unsure {
-                        complete = Err(error)
-                            .with_context(|| format!("cannot sync all offsets of group '{group}'"));
-                    }
-                    if let Some(tp) = committed.keys().find(|tp| unknown.contains_key(tp))
-                        && let Some(error) = unknown.remove(tp)
-                    {
-                        complete = Err(error).with_context(|| {
-                            format!(
-                                "cannot sync offsets in {tp} for group '{group}' or any other \
-                                 group"
-                            )
-                        });
-                    }
-                    if !committed.is_empty() {
-                        groups.push((group, committed));
-                    }
-                }
-            }
-        }
+        unknown_ends.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
+        let (groups, fetched) =
+            self.fetch_source_offsets(&source_admin, &selected, &tps, checkpoints, unknown_ends);
 
         let synced = RefCell::new(synced);
         self.to.wait(try_concurrently(groups.into_iter().map(async |(group, committed)| {
@@ -90,7 +71,58 @@ impl Mirror<'_> {
             }
             Ok::<_, ToolError>(())
         })))?;
-        complete
+        fetched.and(listed)
+    }
+
+    /// Returns the groups that have offsets in the source, with those offsets, and the last error
+    /// that leaves some out. A partition in `unknown_ends` is an error if a group has an offset in
+    /// it.
+    fn fetch_source_offsets<'g>(
+        &self,
+        admin: &Admin,
+        selected: &'g GroupKinds,
+        tps: &[TopicPartition],
+        checkpoints: &Checkpoints,
+        mut unknown_ends: BTreeMap<TopicPartition, ClientError>,
+    ) -> (Vec<SourceGroup<'g>>, Result<(), ToolError>) {
+        let results = self.from.wait(concurrently(selected.keys().map(async |group| {
+            let mut committed = admin.group_offsets(group, Some(tps)).await?;
+            let unchecked = self.rewind_to_truncation(&mut committed, checkpoints).await?;
+            Ok::<_, ClientError>((committed, unchecked))
+        })));
+
+        let mut groups = Vec::new();
+        let mut complete: Result<(), ToolError> = Ok(());
+        for ((group, kind), result) in selected.iter().zip(results) {
+            if *kind == GroupKind::Share {
+                self.skip(Skipped::Group(group.clone()), share_group_error(group));
+                continue;
+            }
+            let (committed, unchecked) = match result {
+                Ok(fetched) => fetched,
+                Err(error) => {
+                    let skipped =
+                        self.skip_unless_retriable(Skipped::Group(group.clone()), error.into());
+                    complete = skipped.and(complete);
+                    continue;
+                }
+            };
+            if let Some(error) = unchecked {
+                complete = Err(error)
+                    .with_context(|| format!("cannot sync all offsets of group '{group}'"));
+            }
+            if let Some(tp) = committed.keys().find(|tp| unknown_ends.contains_key(tp))
+                && let Some(error) = unknown_ends.remove(tp)
+            {
+                complete = Err(error).with_context(|| {
+                    format!("cannot sync offsets in {tp} for group '{group}' or any other group")
+                });
+            }
+            if !committed.is_empty() {
+                groups.push((group, committed));
+            }
+        }
+        (groups, complete)
     }
 
     /// Lists the selected source groups. The inner result is an error if the list is incomplete.
@@ -186,57 +218,22 @@ impl Mirror<'_> {
             else {
                 continue;
             };
-            // Never move a group backwards in the target, unless its offset there is beyond the
-            // end.
-            let existing = existing.get(&tp).filter(|existing| existing.offset <= end);
-            let is_behind = |offset| existing.is_some_and(|existing| offset < existing.offset);
-            let is_there = |offset| {
-                existing.is_some_and(|existing| {
-                    existing.offset == offset && existing.metadata == committed.metadata
-                })
+            let partition = PartitionOffsets {
+                tp: &tp,
+                committed: &committed,
+                existing: existing.get(&tp).filter(|existing| existing.offset <= end),
+                mirrored_to: *at,
+                offset_map,
+                target_start: start,
+                target_end: end,
             };
-
-            let unread_own = existing
-                .zip(offset_map.target_start())
-                .map(|(existing, first_mirrored)| existing.offset.max(start)..first_mirrored)
-                .filter(|unread| !unread.is_empty() && !self.options.allows_loss);
-            if let Some(unread) = unread_own {
-                self.skip(Skipped::Group(group.to_owned()), would_skip(group, &tp, unread.start));
-                continue;
+            let Some(offset) = self.offset_to_commit(group, &partition) else { continue };
+            if offset_map.source_end().is_none() && start < end {
+                before_others.push(tp.clone());
             }
-
-            // Cap the offset at the last mirrored record, so that the group skips nothing that
-            // other producers wrote to the target.
-            match offset_map
-                .translate(committed.offset.min(*at), offset_map.end_min().clamp(start, end))
-            {
-                Some(offset) if is_behind(offset) => self
-                    .reporter
-                    .debug(&format!("group '{group}' is already ahead in {tp} in the target")),
-                Some(offset) if is_there(offset) => {}
-                Some(offset) => {
-                    if offset_map.source_end().is_none() && start < end {
-                        before_others.push(tp.clone());
-                    }
-                    offsets.push((
-                        tp,
-                        CommittedOffset {
-                            metadata: committed.metadata,
-                            ..CommittedOffset::at(offset)
-                        },
-                    ));
-                }
-                // An earlier run may have synced this offset. Whether the group has advanced since
-                // is unknown.
-                None if let Some(existing) = existing => {
-                    let error = self.too_old(group, &tp, committed.offset);
-                    self.report_untranslated(group, &error, offset_map, existing.offset);
-                }
-                None => self.skip(
-                    Skipped::Group(group.to_owned()),
-                    self.too_old(group, &tp, committed.offset),
-                ),
-            }
+            let translated =
+                CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) };
+            offsets.push((tp, translated));
         }
 
         if offsets.is_empty() {
@@ -251,6 +248,50 @@ impl Mirror<'_> {
             ));
         }
         Ok(is_committed)
+    }
+
+    /// Translates a group's offset in one partition. Returns `None` if the group stays where it is
+    /// in the target, and reports the reason.
+    fn offset_to_commit(&self, group: &str, partition: &PartitionOffsets<'_>) -> Option<Offset> {
+        let PartitionOffsets { tp, committed, existing, offset_map, .. } = *partition;
+        if !self.options.allows_loss
+            && let Some(existing) = existing
+            && let Some(first_mirrored) = offset_map.target_start()
+        {
+            let first_unread = existing.offset.max(partition.target_start);
+            if first_unread < first_mirrored {
+                self.skip(Skipped::Group(group.to_owned()), would_skip(group, tp, first_unread));
+                return None;
+            }
+        }
+
+        // Cap the offset at the last mirrored record, so that the group skips nothing that other
+        // producers wrote to the target.
+        let mirrored_end = offset_map.end_min().clamp(partition.target_start, partition.target_end);
+        let source_offset = committed.offset.min(partition.mirrored_to);
+        let Some(offset) = offset_map.translate(source_offset, mirrored_end) else {
+            let error = self.too_old(group, tp, committed.offset);
+            match existing {
+                // An earlier run may have synced this offset. Whether the group has advanced since
+                // is unknown.
+                Some(existing) => {
+                    self.report_untranslated(group, &error, offset_map, existing.offset)
+                }
+                None => self.skip(Skipped::Group(group.to_owned()), error),
+            }
+            return None;
+        };
+
+        let Some(existing) = existing else { return Some(offset) };
+        // Never move a group backwards in the target.
+        if offset < existing.offset {
+            self.reporter.debug(&format!("group '{group}' is already ahead in {tp} in the target"));
+            return None;
+        }
+        if offset == existing.offset && committed.metadata == existing.metadata {
+            return None;
+        }
+        Some(offset)
     }
 
     /// Reports an offset that is too old to translate, for a group that is at `existing` in the
@@ -288,12 +329,12 @@ impl Mirror<'_> {
         let ids =
             offsets.iter().filter_map(|(tp, _)| Some((tp.clone(), target_id(tp)?))).collect_map();
         let outcomes = admin.commit_group_offsets_by_id(group, offsets, &ids).await?;
-        let is_refused = |code| {
+        let is_rejected = |code| {
             outcomes
                 .iter()
                 .any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)))
         };
-        if is_refused(ErrorCode::GroupIdNotFound) {
+        if is_rejected(ErrorCode::GroupIdNotFound) {
             let message = format!(
                 "cannot sync group '{group}': it rejects offset commits in the target (it may be \
                  a share group)"
@@ -305,7 +346,7 @@ impl Mirror<'_> {
             return Ok(false);
         }
 
-        if is_refused(ErrorCode::UnknownMemberId) {
+        if is_rejected(ErrorCode::UnknownMemberId) {
             let message = format!("skipping group '{group}': it has active members in the target");
             if !self.options.follows {
                 let error = ToolError::new(ToolErrorKind::GroupActive, message)
@@ -331,14 +372,14 @@ impl Mirror<'_> {
     /// Removes offsets that cannot be checked and returns the reason.
     async fn rewind_to_truncation(
         &self,
-        positions: &mut CommittedOffsets,
+        offsets: &mut CommittedOffsets,
         checkpoints: &Checkpoints,
     ) -> Result<Option<ClientError>, ClientError> {
         let mut why = None;
         let is_ours = |tp, epoch| {
             checkpoints.get(tp).is_some_and(|(_, offset_map)| offset_map.epoch == Some(epoch))
         };
-        let other = positions.iter().filter_map(|(tp, at)| {
+        let other = offsets.iter().filter_map(|(tp, at)| {
             Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?))
         });
         let other: Vec<_> = other.collect();
@@ -347,12 +388,12 @@ impl Mirror<'_> {
             match found {
                 Ok(None) => {}
                 Ok(Some((_, end))) => {
-                    if let Some(at) = positions.get_mut(&tp) {
+                    if let Some(at) = offsets.get_mut(&tp) {
                         at.offset = at.offset.min(end);
                     }
                 }
                 Err(error) => {
-                    positions.remove(&tp);
+                    offsets.remove(&tp);
                     if !is_unknown_topic(&error) {
                         why = Some(error);
                     }

@@ -12,6 +12,7 @@ mod topics;
 use std::cell::{Cell, RefCell};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -145,6 +146,19 @@ pub struct StartOffsets {
     pub total: i64,
 }
 
+impl StartOffsets {
+    /// Adds a partition whose offsets in the source are not known yet, without an end offset.
+    fn add_leaderless(&mut self, tp: TopicPartition) {
+        let position = match self.saved.get(&tp) {
+            Some((at, offset_map)) if *offset_map != OffsetMap::default() => {
+                Position::resumed(*at, offset_map.epoch)
+            }
+            Some(_) | None => Position::Earliest,
+        };
+        self.positions.push((tp, position, None));
+    }
+}
+
 impl<'a> Mirror<'a> {
     /// Creates a mirror without sending any request. `target` is the current metadata of `to`.
     pub fn new(
@@ -223,44 +237,33 @@ impl<'a> Mirror<'a> {
         topics: &[TopicInfo],
         read: &BTreeSet<TopicPartition>,
     ) -> Result<StartOffsets, ToolError> {
-        let follow = self.options.follows;
+        let follows = self.options.follows;
         let (mut tps, mut deleted_topics) = self.list_partitions(topics)?;
         tps.retain(|tp| !read.contains(tp));
-        if !follow {
+        if !follows {
             self.wait_for_source(&tps)?;
         }
         let mut target = self.to.watermarks(&tps)?;
-        if follow {
-            self.loops.check(
-                tps.iter()
-                    .map(|tp| (tp.clone(), target.of(tp).map_or(Offset::ZERO, |(_, end)| end)))
-                    .collect_map(),
-            )?;
+        if follows {
+            let end = |tp: &TopicPartition| target.of(tp).map_or(Offset::ZERO, |(_, end)| end);
+            self.loops.check(tps.iter().map(|tp| (tp.clone(), end(tp))).collect_map())?;
         }
 
         let as_of = self.from.client.cluster();
-        let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
+        let saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
         let isolation: Isolation = self.from.client.config().consumer.isolation;
         let mut ends = self.from.watermarks_at(&tps, isolation)?;
 
-        let mut positions = Vec::new();
+        let mut offsets = StartOffsets { positions: Vec::new(), saved, as_of, total: 0 };
         for (tp, error) in std::mem::take(&mut ends.failed) {
             if is_unknown_topic(&error) {
                 deleted_topics.insert(tp.topic);
-            } else if follow && error.is_retriable() {
+            } else if follows && error.is_retriable() {
                 // Follow mode waits for a leader, as it does during the run.
                 self.reporter.warn(&format!(
                     "{error}; mirroring of this partition starts when its leader is available"
                 ));
-                let earlier =
-                    saved.get(&tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default());
-                positions.push((
-                    tp,
-                    earlier.map_or(Position::Earliest, |(at, offset_map)| {
-                        Position::resumed(*at, offset_map.epoch)
-                    }),
-                    None,
-                ));
+                offsets.add_leaderless(tp);
             } else {
                 return Err(error.into());
             }
@@ -269,35 +272,44 @@ impl<'a> Mirror<'a> {
         for topic in &deleted_topics {
             self.on_source_deleted(topic)?;
         }
-        self.report_discontinuities(&tps, &saved, &ends, &target);
+        self.report_discontinuities(&tps, &offsets.saved, &ends, &target);
 
-        let mut total = 0;
         for tp in &tps {
-            let Some((start, end)) = ends.of(tp) else { continue };
-            let (at, epoch) = saved
-                .get(tp)
-                .filter(|(at, _)| start <= *at)
-                .map_or((start, None), |(at, offset_map)| (end.min(*at), offset_map.epoch));
-            total += (end - at).get();
-            if follow || at < end {
-                positions.push((
-                    tp.clone(),
-                    Position::resumed(at, epoch),
-                    (!follow).then_some(end),
-                ));
-            } else if saved
-                .get(tp)
-                .is_none_or(|(_, offset_map)| *offset_map == OffsetMap::default())
-            {
-                // Checkpoint empty partitions too. Groups have offsets in them, and the next run
-                // must detect skipped records.
-                let mut offset_map = OffsetMap::default();
-                offset_map.topic = as_of.topic_id(&tp.topic);
-                offset_map.target = self.to.client.cluster().topic_id(&tp.topic);
-                saved.insert(tp.clone(), (at, offset_map));
+            if let Some((start, end)) = ends.of(tp) {
+                self.add_start_offset(&mut offsets, tp, start..end);
             }
         }
-        Ok(StartOffsets { positions, saved, as_of, total })
+        Ok(offsets)
+    }
+
+    /// Adds a partition whose source has the offsets in `log`. It resumes at its checkpoint, unless
+    /// the source has deleted that record.
+    fn add_start_offset(
+        &self,
+        offsets: &mut StartOffsets,
+        tp: &TopicPartition,
+        log: Range<Offset>,
+    ) {
+        let checkpoint = offsets.saved.get(tp);
+        let (at, epoch) = match checkpoint {
+            Some((at, offset_map)) if *at >= log.start => (log.end.min(*at), offset_map.epoch),
+            Some(_) | None => (log.start, None),
+        };
+        offsets.total += (log.end - at).get();
+
+        let position = Position::resumed(at, epoch);
+        if self.options.follows {
+            offsets.positions.push((tp.clone(), position, None));
+        } else if at < log.end {
+            offsets.positions.push((tp.clone(), position, Some(log.end)));
+        } else if checkpoint.is_none_or(|(_, offset_map)| *offset_map == OffsetMap::default()) {
+            // Checkpoint empty partitions too. Groups have offsets in them, and the next run must
+            // detect skipped records.
+            let mut offset_map = OffsetMap::default();
+            offset_map.topic = offsets.as_of.topic_id(&tp.topic);
+            offset_map.target = self.to.client.cluster().topic_id(&tp.topic);
+            offsets.saved.insert(tp.clone(), (at, offset_map));
+        }
     }
 
     /// Waits until all records that the source has now can be read. After the timeout, a topic is
@@ -622,33 +634,12 @@ impl<'a> Mirror<'a> {
 
             let discovery = if outcome == CopyOutcome::Yielded { select } else { None };
             let checked = self.checkpoint(&mut copier, &mut checkpoints, &mut synced, discovery);
-            match checked {
-                // Keep copying. The next checkpoint replaces this one.
-                Err(error) if outcome == CopyOutcome::Yielded && error.is_retriable() => {
-                    if !is_behind {
-                        self.reporter.warn(&format!("{error:#}; retrying"));
-                    }
-                    is_behind = true;
-                }
-                Err(error) => return Err(error),
-                Ok(()) if is_behind => {
-                    self.reporter.info("recovered: the mirror saves its checkpoints again");
-                    is_behind = false;
-                }
-                Ok(()) => (),
-            }
-
-            if self.options.follows && outcome == CopyOutcome::Yielded {
-                let end = |tp: &TopicPartition| {
-                    checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min())
-                };
-                self.loops.check(
-                    copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect_map(),
-                )?;
-            }
-
+            is_behind = self.report_checkpoint(checked, outcome, is_behind)?;
             if outcome != CopyOutcome::Yielded {
                 break outcome;
+            }
+            if self.options.follows {
+                self.check_for_loop(&copier, &checkpoints)?;
             }
         };
         Ok(MirrorSummary {
@@ -659,6 +650,44 @@ impl<'a> Mirror<'a> {
             is_incomplete: outcome == CopyOutcome::Cancelled && !self.options.follows,
             skipped: self.skipped.take().into_values().collect(),
         })
+    }
+
+    /// Reports the first of a series of failed checkpoints, and the recovery. Returns whether the
+    /// saved checkpoints are now behind, or the error if it ends the run.
+    fn report_checkpoint(
+        &self,
+        result: Result<(), ToolError>,
+        outcome: CopyOutcome,
+        was_behind: bool,
+    ) -> Result<bool, ToolError> {
+        match result {
+            Ok(()) => {
+                if was_behind {
+                    self.reporter.info("recovered: the mirror saves its checkpoints again");
+                }
+                Ok(false)
+            }
+            // Keep copying. The next checkpoint replaces this one.
+            Err(error) if outcome == CopyOutcome::Yielded && error.is_retriable() => {
+                if !was_behind {
+                    self.reporter.warn(&format!("{error:#}; retrying"));
+                }
+                Ok(true)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fails if this mirror closes a loop of mirrors.
+    fn check_for_loop(
+        &self,
+        copier: &Copier<'_>,
+        checkpoints: &Checkpoints,
+    ) -> Result<(), ToolError> {
+        let end = |tp: &TopicPartition| {
+            checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min())
+        };
+        self.loops.check(copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect_map())
     }
 
     /// Commits the progress so far, so that the next run does not duplicate it. Returns the error,

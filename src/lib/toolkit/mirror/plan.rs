@@ -1,13 +1,12 @@
 //! The dry run of a mirror.
 
-use std::collections::BTreeMap;
-
 use super::topics::{TopicSpec, partition_count};
-use super::{Configs, Mirror, Skipped};
+use super::{Checkpoints, Configs, Mirror, Skipped};
 use crate::client::{AlterOp, Cluster, GroupKind, TopicInfo, concurrently, try_concurrently};
+use crate::toolkit::ToolError;
 use crate::toolkit::error::Context as _;
 use crate::toolkit::lag::share_group_error;
-use crate::toolkit::{ToolError, offsets};
+use crate::toolkit::offsets::{self, Watermarks};
 use crate::types::{CollectMap as _, TopicPartition};
 
 /// One finding of [`Mirror::plan`].
@@ -38,61 +37,58 @@ impl Mirror<'_> {
         target: &Cluster,
         on_event: &mut dyn FnMut(PlanEvent<'_>),
     ) -> Result<(), ToolError> {
-        let each =
+        let tps_by_topic =
             self.from.wait(try_concurrently(topics.iter().map(|topic| {
                 offsets::list_partitions(self.from.client, topic.name.as_str(), None)
             })))?;
-        let ends = self.from.watermarks(&each.concat())?.require_all()?;
-        let is_there = |tp: &TopicPartition| {
-            target
-                .topics
-                .get(&tp.topic)
-                .is_some_and(|existing| existing.partition(tp.partition).is_some())
-        };
-        let existing: Vec<TopicPartition> = each.concat().into_iter().filter(is_there).collect();
-        let saved = || {
-            let mut targets = self.to.watermarks(&existing)?;
-            let saved =
-                self.load_checkpoints(&existing, &self.from.client.cluster(), &mut targets)?;
-            self.report_discontinuities(&existing, &saved, &ends, &targets);
-            Ok::<_, ToolError>(saved)
-        };
-
-        // Report the error and continue with the rest of the plan.
-        let saved = if existing.is_empty() {
-            Ok(BTreeMap::new())
-        } else {
-            saved().context("cannot read the progress of earlier runs")
-        };
-        let saved = match saved {
+        let all_tps: Vec<TopicPartition> = tps_by_topic.concat();
+        let ends = self.from.watermarks(&all_tps)?.require_all()?;
+        let saved = self.plan_checkpoints(&all_tps, target, &ends);
+        let saved = match saved.context("cannot read the progress of earlier runs") {
             Ok(saved) => saved,
+            // Report the error and continue with the rest of the plan.
             Err(error) => {
                 on_event(PlanEvent::Failed(error));
-                BTreeMap::new()
+                Checkpoints::new()
             }
         };
 
-        let left = |tp: &TopicPartition| {
-            ends.of(tp).map(|(start, end)| {
-                (end - saved.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get()
-            })
-        };
         let topic_configs =
             self.to.wait(concurrently(topics.iter().map(|topic| self.plan_configs(topic, target))));
-        for ((topic, tps), topic_configs) in topics.iter().zip(&each).zip(topic_configs) {
+        for ((topic, tps), topic_configs) in topics.iter().zip(&tps_by_topic).zip(topic_configs) {
             let checked = self.check_schemas(topic, target);
             on_event(match checked.and(topic_configs) {
                 Ok(configs) => {
-                    PlanEvent::Topic { topic, records: tps.iter().filter_map(left).sum(), configs }
+                    PlanEvent::Topic { topic, records: offsets_left(tps, &ends, &saved), configs }
                 }
                 Err(error) => PlanEvent::TopicFailed(topic, error),
             });
         }
 
-        if let Err(error) = self.plan_groups(&each.concat(), on_event) {
+        if let Err(error) = self.plan_groups(&all_tps, on_event) {
             on_event(PlanEvent::Failed(error));
         }
         Ok(())
+    }
+
+    /// Loads the checkpoints of the partitions that exist in the target, and reports the duplicates
+    /// and gaps that a run may cause in them.
+    fn plan_checkpoints(
+        &self,
+        tps: &[TopicPartition],
+        target: &Cluster,
+        source_ends: &Watermarks,
+    ) -> Result<Checkpoints, ToolError> {
+        let existing: Vec<TopicPartition> =
+            tps.iter().filter(|tp| has_partition(target, tp)).cloned().collect();
+        if existing.is_empty() {
+            return Ok(Checkpoints::new());
+        }
+        let mut target_ends = self.to.watermarks(&existing)?;
+        let saved =
+            self.load_checkpoints(&existing, &self.from.client.cluster(), &mut target_ends)?;
+        self.report_discontinuities(&existing, &saved, source_ends, &target_ends);
+        Ok(saved)
     }
 
     fn plan_groups(
@@ -177,4 +173,19 @@ impl Mirror<'_> {
             )
             .collect_map())
     }
+}
+
+fn has_partition(cluster: &Cluster, tp: &TopicPartition) -> bool {
+    cluster.topics.get(&tp.topic).is_some_and(|topic| topic.partition(tp.partition).is_some())
+}
+
+/// Counts the source offsets of these partitions that follow their checkpoints.
+fn offsets_left(tps: &[TopicPartition], ends: &Watermarks, saved: &Checkpoints) -> i64 {
+    let mut count = 0;
+    for tp in tps {
+        let Some((start, end)) = ends.of(tp) else { continue };
+        let resumed_at = saved.get(tp).map_or(start, |(at, _)| start.max(*at).min(end));
+        count += (end - resumed_at).get();
+    }
+    count
 }

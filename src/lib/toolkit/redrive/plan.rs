@@ -54,7 +54,7 @@ impl Redrive {
     pub fn plan(
         endpoint: Endpoint<'_>,
         params: RedriveParams,
-        mut filter: Option<&mut Predicate<'_>>,
+        filter: Option<&mut Predicate<'_>>,
         reporter: &dyn Reporter,
     ) -> Result<Redrive, ToolError> {
         let source = endpoint.wait(endpoint.client.refresh_topic(&params.topic, false))?;
@@ -68,7 +68,6 @@ impl Redrive {
             ledger.load(endpoint, None, reporter)?;
         }
         let ranges = ranges(endpoint, &params, &source, &ledger, reporter)?;
-        let times = TimeFilter::bounded(params.range);
         let by_index: Vec<_> = source
             .partitions
             .iter()
@@ -89,38 +88,8 @@ impl Redrive {
 
         let mut planner = Planner { plan, endpoint, reporter, tally: Tally::default() };
         let mut originals = Originals::new(endpoint, reporter);
-        // The offset after the previous record. A range includes the markers before its record, so
-        // that they do not split the set.
-        let mut previous_ends: Vec<Offset> = by_index.iter().map(|range| range.start).collect();
-        read_records(
-            endpoint,
-            ranges,
-            endpoint.client.config().consumer.isolation,
-            reporter,
-            &mut |fetched, record| {
-                let partition = index_of(fetched.tp());
-                let start = std::mem::replace(&mut previous_ends[partition], record.offset.next());
-                if !times.contains(record.timestamp.map_or(-1, |time| time.0)) {
-                    return Ok(());
-                }
-                if !planner.plan.params.again && ledger.sent[partition].contains(record.offset) {
-                    planner.plan.already_sent += 1;
-                    return Ok(());
-                }
-                let errors = ErrorHeaders::parse(record.headers);
-                let contents = originals.contents(record, &errors)?;
-                if let Some(filter) = &mut filter
-                    && !passes(&mut **filter, fetched, record, &contents)?
-                {
-                    return Ok(());
-                }
-                planner
-                    .check(fetched.tp(), record, &errors, &contents)
-                    .map_err(|error| at_record(error, fetched.tp(), record.offset))?;
-                planner.plan.selected[partition].push(start..record.offset.next());
-                Ok(())
-            },
-        )?;
+        let starts = by_index.iter().map(|range| range.start).collect();
+        planner.select(ranges, starts, &ledger, &mut originals, filter)?;
         planner.name_topics_read(&originals);
         planner.tally.warn(reporter);
         planner.find_outdated()?;
@@ -129,6 +98,47 @@ impl Redrive {
 }
 
 impl Planner<'_> {
+    /// Reads `ranges` and selects the records to send. `starts` are their start offsets, by
+    /// partition index.
+    fn select(
+        &mut self,
+        ranges: Ranges,
+        starts: Vec<Offset>,
+        ledger: &Ledger,
+        originals: &mut Originals<'_>,
+        mut filter: Option<&mut Predicate<'_>>,
+    ) -> Result<(), ToolError> {
+        let endpoint = self.endpoint;
+        let reporter = self.reporter;
+        let isolation = endpoint.client.config().consumer.isolation;
+        let times = TimeFilter::bounded(self.plan.params.range);
+        // The offset after the previous record. A range includes the markers before its record, so
+        // that they do not split the set.
+        let mut previous_ends = starts;
+        read_records(endpoint, ranges, isolation, reporter, &mut |fetched, record| {
+            let partition = index_of(fetched.tp());
+            let start = std::mem::replace(&mut previous_ends[partition], record.offset.next());
+            if !times.contains(record.timestamp.map_or(-1, |time| time.0)) {
+                return Ok(());
+            }
+            if !self.plan.params.again && ledger.sent[partition].contains(record.offset) {
+                self.plan.already_sent += 1;
+                return Ok(());
+            }
+            let errors = ErrorHeaders::parse(record.headers);
+            let contents = originals.contents(record, &errors)?;
+            if let Some(filter) = &mut filter
+                && !passes(&mut **filter, fetched, record, &contents)?
+            {
+                return Ok(());
+            }
+            self.check(fetched.tp(), record, &errors, &contents)
+                .map_err(|error| at_record(error, fetched.tp(), record.offset))?;
+            self.plan.selected[partition].push(start..record.offset.next());
+            Ok(())
+        })
+    }
+
     /// Checks and counts a selected record.
     fn check(
         &mut self,

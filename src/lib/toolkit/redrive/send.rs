@@ -59,16 +59,7 @@ impl Redrive {
         if self.counts.is_empty() {
             return Ok(outcome);
         }
-        // A confirmation prompt may have taken any time.
-        for topic in self.targets.iter().map(|target| &target.info).chain([&self.source]) {
-            let current = endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?;
-            if current.id != topic.id {
-                return Err(cannot_redrive(format!(
-                    "topic '{}' was deleted and recreated after the preview",
-                    topic.name
-                )));
-            }
-        }
+        self.check_topic_ids(endpoint)?;
 
         let ledger = Ledger::of(&self.source);
         let failure = Arc::new(OnceLock::new());
@@ -117,22 +108,39 @@ impl Redrive {
         drop(run);
         // This aborts an open transaction. If that fails, the next run or the timeout aborts it.
         let _ = endpoint.wait(producer.close());
-        result.map(|()| outcome).map_err(|error| {
-            let stopped = format!("stopped after sending {}", count_of(outcome.sent, "record"));
-            match error.client_error() {
-                Some(cause) if is_fenced(cause) => {
-                    let message = format!(
-                        "{stopped}: another redrive of '{}' has started, or the transaction timed \
-                         out",
-                        self.source.name
-                    );
-                    ToolError { message, ..error }.hint(
-                        "once no other run is active, run the command again to send what is left",
-                    )
-                }
-                Some(_) | None => error.context(stopped),
+        match result {
+            Ok(()) => Ok(outcome),
+            Err(error) => Err(self.stopped_by(error, outcome.sent)),
+        }
+    }
+
+    /// Fails if the source or a target was recreated since the plan. A confirmation prompt may have
+    /// taken any time.
+    fn check_topic_ids(&self, endpoint: Endpoint<'_>) -> Result<(), ToolError> {
+        for topic in self.targets.iter().map(|target| &target.info).chain([&self.source]) {
+            let current = endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?;
+            if current.id != topic.id {
+                return Err(cannot_redrive(format!(
+                    "topic '{}' was deleted and recreated after the preview",
+                    topic.name
+                )));
             }
-        })
+        }
+        Ok(())
+    }
+
+    /// Adds to an error how many records were `sent` before it, and explains a fenced producer.
+    fn stopped_by(&self, error: ToolError, sent: u64) -> ToolError {
+        let stopped = format!("stopped after sending {}", count_of(sent, "record"));
+        if !error.client_error().is_some_and(is_fenced) {
+            return error.context(stopped);
+        }
+        let message = format!(
+            "{stopped}: another redrive of '{}' has started, or the transaction timed out",
+            self.source.name
+        );
+        ToolError { message, ..error }
+            .hint("once no other run is active, run the command again to send what is left")
     }
 }
 
@@ -145,64 +153,82 @@ impl Run<'_> {
         let plan = self.plan;
         let endpoint = self.endpoint;
         endpoint.wait(self.producer.begin())?;
-        // Earlier runs are fenced now, but one may have committed since the plan. Only the current
-        // leader can acknowledge this empty record, so its offset is past everything that they
-        // wrote. A listed end offset could come from a deposed leader.
-        let start = NewRecord {
-            key: Some(b"-:0:start"),
-            value: Some(b""),
-            partition: Some(self.ledger.tp.partition),
-            ..NewRecord::default()
-        };
-
-        let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
-        self.ledger.load(endpoint, stored.base_offset, reporter)?;
+        self.load_ledger(reporter)?;
         if !plan.params.overwrite {
-            let mut outdated = plan.newer_state.clone().scan(endpoint, reporter)?;
-            outdated.retain(|letter| {
-                plan.params.again || !self.ledger.sent[letter.partition].contains(letter.offset)
-            });
-            self.outcome.held_back += remove_letters(&mut self.selected, &outdated);
+            self.hold_back_outdated(reporter)?;
         }
 
         let spans = plan.source.partitions.iter().zip(&self.selected);
         let ranges: Ranges = spans
             .filter_map(|(partition, selected)| Some((plan.source.tp(partition), selected.span()?)))
             .collect();
-        let read = read_records(
-            endpoint,
-            ranges,
-            endpoint.client.config().consumer.isolation,
-            reporter,
-            &mut |fetched, record| {
-                let partition = index_of(fetched.tp());
-                if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
-                    self.outcome.is_complete = false;
-                    return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
-                }
-                if !self.selected[partition].contains(record.offset) {
-                    // The filter has left it out, or it is held back.
-                } else if !plan.params.again && self.ledger.sent[partition].contains(record.offset)
-                {
-                    self.outcome.already_sent += 1;
-                } else {
-                    self.send_record(fetched.tp(), record)?;
-                    on_progress(self.outcome.sent + self.uncommitted_records);
-                }
-                self.uncommitted[partition].end = record.offset.next();
-                if self.began.elapsed() >= COMMIT_INTERVAL {
-                    self.commit()?;
-                    endpoint.wait(self.producer.begin())?;
-                }
-                Ok(())
-            },
-        );
+        let isolation = endpoint.client.config().consumer.isolation;
+        let read = read_records(endpoint, ranges, isolation, reporter, &mut |fetched, record| {
+            self.on_record(fetched.tp(), record, &mut *on_progress)
+        });
 
         // After a cancellation, the records so far are committed.
         if self.outcome.is_complete {
             read?;
         }
         self.commit()
+    }
+
+    /// Reads the ledger again. Earlier runs are fenced now, but one may have committed since the
+    /// plan.
+    fn load_ledger(&mut self, reporter: &dyn Reporter) -> Result<(), ToolError> {
+        // Only the current leader can acknowledge this empty record, so its offset is past
+        // everything that earlier runs wrote. A listed end offset could come from a deposed leader.
+        let start = NewRecord {
+            key: Some(b"-:0:start"),
+            value: Some(b""),
+            partition: Some(self.ledger.tp.partition),
+            ..NewRecord::default()
+        };
+        let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
+        self.ledger.load(self.endpoint, stored.base_offset, reporter)?;
+        Ok(())
+    }
+
+    /// Deselects the unsent records whose key has gained newer state since the plan.
+    fn hold_back_outdated(&mut self, reporter: &dyn Reporter) -> Result<(), ToolError> {
+        let plan = self.plan;
+        let mut outdated = plan.newer_state.clone().scan(self.endpoint, reporter)?;
+        outdated.retain(|letter| {
+            plan.params.again || !self.ledger.sent[letter.partition].contains(letter.offset)
+        });
+        self.outcome.held_back += remove_letters(&mut self.selected, &outdated);
+        Ok(())
+    }
+
+    /// Sends a dead letter if it is selected and unsent. Starts a new transaction if one is due.
+    fn on_record(
+        &mut self,
+        tp: &TopicPartition,
+        record: &ConsumerRecord<'_>,
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<(), ToolError> {
+        if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
+            self.outcome.is_complete = false;
+            return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
+        }
+
+        let partition = index_of(tp);
+        if !self.selected[partition].contains(record.offset) {
+            // The filter has left it out, or it is held back.
+        } else if !self.plan.params.again && self.ledger.sent[partition].contains(record.offset) {
+            self.outcome.already_sent += 1;
+        } else {
+            self.send_record(tp, record)?;
+            on_progress(self.outcome.sent + self.uncommitted_records);
+        }
+        self.uncommitted[partition].end = record.offset.next();
+
+        if self.began.elapsed() >= COMMIT_INTERVAL {
+            self.commit()?;
+            self.endpoint.wait(self.producer.begin())?;
+        }
+        Ok(())
     }
 
     fn send_record(

@@ -8,7 +8,7 @@ use crate::client::{Client, ClientError, Consumer, Isolation};
 use crate::toolkit::Reporter;
 use crate::toolkit::format::text::count_of;
 use crate::toolkit::offsets::Watermarks;
-use crate::toolkit::range_reader::{RangeEvent, RangeReader};
+use crate::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 use super::{Shortfall, poll};
@@ -93,15 +93,8 @@ impl TopicWait {
             self.forget();
         }
 
-        let range = |tp: &TopicPartition| {
-            let (start, end) = stable.of(tp)?;
-            Some((
-                tp.clone(),
-                self.positions.get(tp).map_or(start, |position| start.max(*position))..end,
-            ))
-        };
-        let mut reader =
-            RangeReader::start(consumer, tps.iter().filter_map(range).collect()).await?;
+        let ranges = self.uncounted_ranges(&tps, &stable);
+        let mut reader = RangeReader::start(consumer, ranges).await?;
         while !reader.is_done() && self.count < self.wanted {
             match reader.next(consumer, reporter).await? {
                 Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_none() => {
@@ -132,5 +125,16 @@ impl TopicWait {
             missing.push("more may be behind an open transaction".to_owned());
         }
         Ok(missing)
+    }
+
+    /// Returns the offsets in `stable` that follow the counted ones.
+    fn uncounted_ranges(&self, tps: &[TopicPartition], stable: &Watermarks) -> Ranges {
+        let mut ranges = Ranges::new();
+        for tp in tps {
+            let Some((start, end)) = stable.of(tp) else { continue };
+            let first = self.positions.get(tp).map_or(start, |position| start.max(*position));
+            ranges.insert(tp.clone(), first..end);
+        }
+        ranges
     }
 }

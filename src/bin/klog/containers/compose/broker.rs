@@ -43,23 +43,7 @@ impl Broker {
         script: &Script,
         setup: &mut Setup,
     ) -> Result<Option<Broker>, Failure> {
-        let arguments = arguments_of(script, "kafka-server-start")
-            .unwrap_or_default()
-            .iter()
-            .map(|word| word.replace(UNKNOWN, "unknown"));
-        let words: Vec<String> = arguments.filter(|word| word != "-daemon").collect();
-        let arguments = Arguments::parse(&words.iter().map(String::as_str).collect::<Vec<_>>());
-        let file = arguments.operands.first().map(|path| service.working_dir.join(path));
-        let file = file.filter(|path| service.mounts.covers(path));
-        let variables = variables(service, script, setup);
-        let container = Container::read(
-            &variables,
-            &service.mounts,
-            file.as_deref(),
-            &arguments.all("override"),
-        );
-        let mut container = container.map_err(|failure| service.blame(failure))?;
-
+        let mut container = read_container(service, script, setup)?;
         let settings = &mut container.settings;
         if items_of(settings, "process.roles").eq(["controller"]) {
             return Ok(None);
@@ -77,29 +61,9 @@ impl Broker {
         let names: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
         let (settings, ignored) =
             container.finish(&names).map_err(|failure| service.blame(failure))?;
+        check_authorizer(service, &settings)?;
 
-        let is_builtin = |class: &&String| {
-            let names =
-                ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"];
-            class.is_empty()
-                || names.contains(&class.as_str())
-                || class.starts_with("kafka.security.") && class.ends_with("AclAuthorizer")
-        };
-        if let Some(class) = settings.get(AUTHORIZER).filter(|class| !is_builtin(class)) {
-            return Err(service.blame(Failure::usage(format!(
-                "klog cannot load {class} ({AUTHORIZER}); it has only Kafka's authorizer"
-            ))));
-        }
-
-        let users = settings
-            .get("sasl.scram.initial.users")
-            .into_iter()
-            .flat_map(|users| users.split_whitespace());
-        setup.users.extend(
-            users
-                .filter_map(|user| user.split_once('='))
-                .map(|(name, password)| (name.to_owned(), password.to_owned())),
-        );
+        add_scram_users(&settings, setup);
         let id = settings
             .get("node.id")
             .or(settings.get("broker.id"))
@@ -185,6 +149,48 @@ impl Broker {
             ));
         }
         Ok(configs)
+    }
+}
+
+/// Merges the broker's properties file, its variables and the `--override` flags of its command.
+fn read_container(
+    service: &Service,
+    script: &Script,
+    setup: &mut Setup,
+) -> Result<Container, Failure> {
+    let arguments = arguments_of(script, "kafka-server-start")
+        .unwrap_or_default()
+        .iter()
+        .map(|word| word.replace(UNKNOWN, "unknown"));
+    let words: Vec<String> = arguments.filter(|word| word != "-daemon").collect();
+    let arguments = Arguments::parse(&words.iter().map(String::as_str).collect::<Vec<_>>());
+    // klog cannot read a file that exists only in the image.
+    let file = arguments.operands.first().map(|path| service.working_dir.join(path));
+    let file = file.filter(|path| service.mounts.covers(path));
+    let variables = variables(service, script, setup);
+    Container::read(&variables, &service.mounts, file.as_deref(), &arguments.all("override"))
+        .map_err(|failure| service.blame(failure))
+}
+
+/// Fails if the broker has an authorizer other than Kafka's own.
+fn check_authorizer(service: &Service, settings: &Settings) -> Result<(), Failure> {
+    let Some(class) = settings.get(AUTHORIZER) else { return Ok(()) };
+    let names = ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"];
+    let is_builtin = names.contains(&class.as_str())
+        || class.starts_with("kafka.security.") && class.ends_with("AclAuthorizer");
+    if class.is_empty() || is_builtin {
+        return Ok(());
+    }
+    Err(service.blame(Failure::usage(format!(
+        "klog cannot load {class} ({AUTHORIZER}); it has only Kafka's authorizer"
+    ))))
+}
+
+/// Adds the `NAME=PASSWORD` pairs of `sasl.scram.initial.users` to the set-up.
+fn add_scram_users(settings: &Settings, setup: &mut Setup) {
+    let Some(users) = settings.get("sasl.scram.initial.users") else { return };
+    for (name, password) in users.split_whitespace().filter_map(|user| user.split_once('=')) {
+        setup.users.insert(name.to_owned(), password.to_owned());
     }
 }
 

@@ -34,38 +34,50 @@ pub enum Audience {
     Unpublished,
 }
 
+/// An entry of `listeners` or `advertised.listeners`.
+#[derive(Clone, Default)]
+struct Endpoint {
+    /// In upper case.
+    name: String,
+    host: String,
+    port: Option<u16>,
+}
+
 /// Returns the client listeners, with the inter-broker listener last.
 pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Listener>, String> {
-    let bound = parse(settings, "listeners")?;
-    let advertised = parse(settings, "advertised.listeners")?;
-    let get = |key: &str| settings.get(key).map(String::as_str);
-    let legacy = |host: &str, port: &str| {
-        let port = get(port).or(get("port")).unwrap_or("9092").parse::<u16>().ok();
-        vec![("PLAINTEXT".to_owned(), get(host).unwrap_or_default().to_owned(), port)]
-    };
-    let has_legacy_address = get("advertised.host.name").or(get("advertised.port")).is_some();
-    let bound = [bound, advertised.clone()]
-        .into_iter()
-        .find(|all| !all.is_empty())
-        .unwrap_or_else(|| legacy("host.name", "port"));
-    let advertised = if !advertised.is_empty() {
-        advertised
-    } else if has_legacy_address {
-        legacy("advertised.host.name", "advertised.port")
-    } else {
-        bound.clone()
-    };
-
-    let is_named =
-        |key: &str, name: &str| items_of(settings, key).any(|own| own.eq_ignore_ascii_case(name));
+    let (bound, advertised) = endpoints(settings)?;
     let mut listeners = Vec::new();
-    for (name, _, container_port) in
-        bound.into_iter().filter(|(name, ..)| !is_named("controller.listener.names", name))
-    {
-        let (_, host, port) =
-            advertised.iter().find(|(own, ..)| *own == name).cloned().unwrap_or_default();
+    for endpoint in bound {
+        if is_named_by(settings, "controller.listener.names", &endpoint.name) {
+            continue;
+        }
+        let as_advertised = advertised
+            .iter()
+            .find(|other| other.name == endpoint.name)
+            .cloned()
+            .unwrap_or_default();
+        listeners.push(Listener::new(service, settings, endpoint, as_advertised));
+    }
+    if listeners.is_empty() {
+        return Err("listeners has no listener for clients".to_owned());
+    }
+    listeners.sort_by_key(|listener| {
+        is_named_by(settings, "inter.broker.listener.name", &listener.name)
+    });
+    Ok(listeners)
+}
+
+impl Listener {
+    /// Finds the host port and the audience of the listener that is `bound` in the container.
+    fn new(
+        service: &Service,
+        settings: &Settings,
+        bound: Endpoint,
+        advertised: Endpoint,
+    ) -> Listener {
+        let Endpoint { host, port, .. } = advertised;
         let is_local = is_loopback(&host);
-        let mapped = container_port.and_then(|port| service.host_port(port));
+        let mapped = bound.port.and_then(|port| service.host_port(port));
         let is_internal = !is_local
             && (["", "0.0.0.0"].contains(&host.as_str()) || service.host_names.contains(&host));
         // Applications end up at the advertised port, whichever port of the container it leads to.
@@ -79,22 +91,15 @@ pub fn client_listeners(service: &Service, settings: &Settings) -> Result<Vec<Li
             None if is_local => Audience::UnpublishedHost,
             None => Audience::Unpublished,
         };
-        let protocol = protocol_of(settings, &name).to_ascii_uppercase();
-        listeners.push(Listener {
-            name,
+        let protocol = protocol_of(settings, &bound.name).to_ascii_uppercase();
+        Listener {
+            name: bound.name,
             protocol,
             advertised_host: host,
             advertised_port: port,
             port: published,
             audience,
-        });
-    }
-
-    listeners.sort_by_key(|listener| is_named("inter.broker.listener.name", &listener.name));
-    if listeners.is_empty() {
-        Err("listeners has no listener for clients".to_owned())
-    } else {
-        Ok(listeners)
+        }
     }
 }
 
@@ -113,20 +118,68 @@ pub fn used_by_host(listeners: &[Listener]) -> Vec<&Listener> {
     used
 }
 
+/// Returns the bound and the advertised endpoints. Each list defaults to the other one, or to the
+/// configs that preceded `listeners`.
+fn endpoints(settings: &Settings) -> Result<(Vec<Endpoint>, Vec<Endpoint>), String> {
+    let mut bound = parse(settings, "listeners")?;
+    let mut advertised = parse(settings, "advertised.listeners")?;
+    if bound.is_empty() {
+        bound.clone_from(&advertised);
+    }
+    if bound.is_empty() {
+        bound.push(legacy_endpoint(settings, "host.name", "port"));
+    }
+    if advertised.is_empty() {
+        if settings.contains_key("advertised.host.name") || settings.contains_key("advertised.port")
+        {
+            advertised.push(legacy_endpoint(settings, "advertised.host.name", "advertised.port"));
+        } else {
+            advertised.clone_from(&bound);
+        }
+    }
+    Ok((bound, advertised))
+}
+
+/// Returns the endpoint of a broker that has separate configs for its host and port.
+fn legacy_endpoint(settings: &Settings, host_key: &str, port_key: &str) -> Endpoint {
+    let port = settings.get(port_key).or(settings.get("port")).map_or("9092", String::as_str);
+    Endpoint {
+        name: "PLAINTEXT".to_owned(),
+        host: settings.get(host_key).cloned().unwrap_or_default(),
+        port: port.parse().ok(),
+    }
+}
+
+/// Returns whether the config `key` lists the listener `name`.
+fn is_named_by(settings: &Settings, key: &str, name: &str) -> bool {
+    items_of(settings, key).any(|own| own.eq_ignore_ascii_case(name))
+}
+
 /// Parses names, hosts and ports. A host is never used, so it may be anything, and a port may be a
 /// placeholder of the image.
-fn parse(settings: &Settings, key: &str) -> Result<Vec<(String, String, Option<u16>)>, String> {
-    let parse = |listener: &str| {
-        let (name, address) = listener.split_once("://").filter(|(name, _)| !name.is_empty())?;
-        let (host, port) = address.rsplit_once(':')?;
-        let number = port.trim().parse::<u16>().ok();
-        (number.is_some() || port.starts_with("_{"))
-            .then(|| (name.to_ascii_uppercase(), host.replace(['"', '\''], ""), number))
-    };
-    let invalid = |listener: &str| {
-        format!("invalid listener '{listener}' in {key}: expected NAME://HOST:PORT")
-    };
-    items_of(settings, key)
-        .map(|listener| parse(listener).ok_or_else(|| invalid(listener)))
-        .collect()
+fn parse(settings: &Settings, key: &str) -> Result<Vec<Endpoint>, String> {
+    let mut endpoints = Vec::new();
+    for listener in items_of(settings, key) {
+        let Some(endpoint) = parse_endpoint(listener) else {
+            return Err(format!(
+                "invalid listener '{listener}' in {key}: expected NAME://HOST:PORT"
+            ));
+        };
+        endpoints.push(endpoint);
+    }
+    Ok(endpoints)
+}
+
+fn parse_endpoint(listener: &str) -> Option<Endpoint> {
+    let (name, address) = listener.split_once("://").filter(|(name, _)| !name.is_empty())?;
+    let (host, port) = address.rsplit_once(':')?;
+    let number = port.trim().parse::<u16>().ok();
+    if number.is_none() && !port.starts_with("_{") {
+        return None;
+    }
+    Some(Endpoint {
+        name: name.to_ascii_uppercase(),
+        host: host.replace(['"', '\''], ""),
+        port: number,
+    })
 }

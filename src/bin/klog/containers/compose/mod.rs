@@ -56,15 +56,9 @@ pub fn load(
     let project = Project::read(first, overrides)?;
     let services = project.services()?;
 
-    let by_flag = flags.changes.iter().rev().find_map(|change| match change {
-        OptionChange::Expose(host) => Some(host.clone()),
-        OptionChange::ExposeOn(host, _) => Some(Some(host.clone())),
-        _ => None,
-    });
-    let expose = by_flag.unwrap_or_else(|| (flags.saved_expose)(&project.name));
     let mut translation = Translation {
         flags,
-        expose,
+        expose: exposed_host(flags, &project.name),
         setup: Setup::default(),
         rows: Vec::new(),
         ports: Vec::new(),
@@ -72,13 +66,12 @@ pub fn load(
     };
 
     let active = translation.recognize(&services);
+    // The scripts come first, because they may configure the brokers.
+    translation.read_scripts(&active)?;
     let (brokers, builtin_registries) = translation.read_brokers(&active)?;
     if brokers.is_empty() {
-        return Err(no_broker(
-            &project.location().unwrap_or_else(|| location(first, 1)),
-            &services,
-            &active,
-        ));
+        let location = project.location().unwrap_or_else(|| location(first, 1));
+        return Err(no_broker(&location, &services, &active));
     }
     let mut saved =
         ComposeProject { directory: project.directory.clone(), ..ComposeProject::default() };
@@ -87,31 +80,19 @@ pub fn load(
     translation.add_skipped(&active, &brokers);
 
     let Translation { mut setup, mut rows, ports, changes: services_changes, .. } = translation;
-    if let Some(error) = setup.acl_error
+    if let Some(error) = setup.acl_error.take()
         && brokers.iter().any(Broker::has_authorizer)
     {
         return Err(error);
     }
-    if saved.is_secured
-        && flags
-            .changes
-            .iter()
-            .any(|change| matches!(change, OptionChange::Tls(true) | OptionChange::Sasl(_)))
-    {
+    if saved.is_secured && flags.changes.iter().any(changes_security) {
         return Err(Failure::usage(format!(
             "{} defines its own security, which --tls, --sasl and --without sasl cannot change",
             first.display()
         )));
     }
 
-    let nodes_count = i16::try_from(brokers.len()).unwrap_or(i16::MAX);
-    for topic in setup.topics.iter_mut().filter(|topic| topic.replicas > Some(nodes_count)) {
-        setup.warnings.insert(format!(
-            "topic '{}' gets replication factor {nodes_count}, the number of brokers",
-            topic.name
-        ));
-        topic.replicas = Some(nodes_count);
-    }
+    limit_replication_factors(&mut setup, brokers.len());
     for warning in &setup.warnings {
         out.warn(warning);
     }
@@ -129,8 +110,38 @@ pub fn load(
     let mut changes = Vec::from(
         [cluster::Service::Registry, cluster::Service::Console].map(OptionChange::Without),
     );
-    changes.extend(services_changes.into_iter().chain([OptionChange::Compose(Some(saved))]));
-    Ok((description, Environment::of_compose_file(first, changes, &setup.users)?, summary))
+    changes.extend(services_changes);
+    changes.push(OptionChange::Compose(Some(saved)));
+    let environment = Environment::of_compose_file(first, changes, &setup.users)?;
+    Ok((description, environment, summary))
+}
+
+/// Returns the host of the last `--expose`, or else the one that the project was started with.
+fn exposed_host(flags: &Flags<'_>, project_name: &str) -> Option<String> {
+    for change in flags.changes.iter().rev() {
+        match change {
+            OptionChange::Expose(host) => return host.clone(),
+            OptionChange::ExposeOn(host, _) => return Some(host.clone()),
+            _ => {}
+        }
+    }
+    (flags.saved_expose)(project_name)
+}
+
+fn changes_security(change: &OptionChange) -> bool {
+    matches!(change, OptionChange::Tls(true) | OptionChange::Sasl(_))
+}
+
+/// Lowers each replication factor that exceeds the number of brokers, with a warning.
+fn limit_replication_factors(setup: &mut Setup, brokers_count: usize) {
+    let nodes_count = i16::try_from(brokers_count).unwrap_or(i16::MAX);
+    for topic in setup.topics.iter_mut().filter(|topic| topic.replicas > Some(nodes_count)) {
+        setup.warnings.insert(format!(
+            "topic '{}' gets replication factor {nodes_count}, the number of brokers",
+            topic.name
+        ));
+        topic.replicas = Some(nodes_count);
+    }
 }
 
 /// A Redpanda broker and its schema registry.
@@ -159,14 +170,10 @@ impl Translation<'_> {
         active
     }
 
-    /// Reads all scripts, then the brokers, which they may configure. Also returns Redpanda's
-    /// registries.
-    fn read_brokers<'s>(
-        &mut self,
-        active: &[Active<'s>],
-    ) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), Failure> {
-        let is_broker = |each: &&Active| each.role == Role::Broker;
-        for each in active.iter().filter(is_broker) {
+    /// Collects the topics, users and configs that the services set up, and adds a row for each
+    /// init container.
+    fn read_scripts(&mut self, active: &[Active]) -> Result<(), Failure> {
+        for each in active.iter().filter(|each| each.role == Role::Broker) {
             self.require(each.service)?;
             self.setup.add_variables(each.service);
             self.setup.add_script(each.service, &each.script, true);
@@ -186,25 +193,30 @@ impl Translation<'_> {
         for each in active.iter().filter(|each| matches!(each.role, Role::Broker | Role::Tool)) {
             self.setup.warn_unapplied(each.service, &scripts);
         }
+        Ok(())
+    }
 
+    /// Reads the brokers. Also returns Redpanda's registries.
+    fn read_brokers<'s>(
+        &mut self,
+        active: &[Active<'s>],
+    ) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), Failure> {
         let mut brokers = Vec::new();
         let mut registries = Vec::new();
         let mut ignored = BTreeSet::<String>::new();
-        let mut founder = None;
-        for &Active { service, ref script, .. } in active.iter().filter(is_broker) {
+        // The Redpanda broker that has no seeds, and therefore founds the cluster.
+        let mut founder: Option<&Service> = None;
+        for &Active { service, ref script, .. } in
+            active.iter().filter(|each| each.role == Role::Broker)
+        {
             let mut translated = None;
             if role::is_redpanda(service) {
                 let redpanda = redpanda::read(service, script, &mut self.setup)?;
                 if !redpanda.has_seeds {
                     if let Some(other) = founder {
-                        let reason = format!(
-                            "it has no --seeds, so it forms another cluster than service '{other}'"
-                        );
-                        return Err(service
-                            .error_at(&service.command_location, &reason)
-                            .hint(nodes::SEVERAL_CLUSTERS));
+                        return Err(second_founder(service, other));
                     }
-                    founder = Some(&service.name);
+                    founder = Some(service);
                 }
                 registries.extend(redpanda.registry.map(|registry| (service, registry)));
                 ignored.extend(redpanda.ignored);
@@ -280,6 +292,13 @@ impl Translation<'_> {
             ));
         }
     }
+}
+
+/// Returns the error for a Redpanda broker that has no seeds although `founder` has none either.
+fn second_founder(service: &Service, founder: &Service) -> Failure {
+    let reason =
+        format!("it has no --seeds, so it forms another cluster than service '{}'", founder.name);
+    service.error_at(&service.command_location, &reason).hint(nodes::SEVERAL_CLUSTERS)
 }
 
 /// Returns the action and detail of an init container's row, or `None` for another service.

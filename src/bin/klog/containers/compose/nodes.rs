@@ -85,23 +85,9 @@ impl Translation<'_> {
             broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
         for (position, model) in served.iter().enumerate() {
             let listener = counterpart(broker, model)?;
-            let port = match self.flags.port {
-                None => self.reserve(listener.port.as_ref(), &broker.service)?,
-                Some(choice) => {
-                    let port = choice.of(index).map_err(Failure::usage)?;
-                    if position == 0 { port.unwrap_or(0) } else { 0 }
-                }
-            };
-
-            // A certificate for local use is more likely to name localhost than its address.
-            let loopback =
-                if listener.protocol.ends_with("SSL") && listener.advertised_host != "127.0.0.1" {
-                    "localhost"
-                } else {
-                    "127.0.0.1"
-                };
+            let port = self.choose_port(&broker.service, index, listener, position)?;
             let exposed = if position >= on_loopback_count { self.expose.as_deref() } else { None };
-            let host = exposed.unwrap_or(loopback);
+            let host = exposed.unwrap_or(loopback_host(listener));
             addresses.push(planned_address(host, port));
             notes.push(if exposed.is_some() {
                 format!("listener {} is for containers", listener.name)
@@ -110,6 +96,7 @@ impl Translation<'_> {
             });
             unserved.retain(|other| other.name != listener.name);
 
+            // Without security, the first listener is the node's own client listener.
             if position == 0 && !project.is_secured {
                 node.port = Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
                 continue;
@@ -129,10 +116,7 @@ impl Translation<'_> {
         for listener in unserved {
             notes.push(format!("listener {} is not served", listener.name));
             if listener.audience == Audience::Network {
-                let can_expose = for_containers(brokers, &served[..on_loopback_count])
-                    .iter()
-                    .any(|other| other.name == listener.name);
-                self.warn_unserved(broker, listener, can_expose);
+                self.warn_unserved(brokers, broker, listener, &served[..on_loopback_count]);
             }
         }
 
@@ -151,6 +135,22 @@ impl Translation<'_> {
         Ok(node)
     }
 
+    /// Returns the port of the listener at `position` of the broker at `index`, or 0 for any free
+    /// one. `--port` replaces all published ports, and sets that of the first listener.
+    fn choose_port(
+        &mut self,
+        service: &Service,
+        index: usize,
+        listener: &Listener,
+        position: usize,
+    ) -> Result<u16, Failure> {
+        let Some(choice) = self.flags.port else {
+            return self.reserve(listener.port.as_ref(), service);
+        };
+        let port = choice.of(index).map_err(Failure::usage)?;
+        Ok(if position == 0 { port.unwrap_or(0) } else { 0 })
+    }
+
     /// Warns if a broker's command or init script seems to edit a properties file. The configs that
     /// it would add are unknown.
     fn warn_about_edited_properties(&mut self, service: &Service) {
@@ -164,10 +164,19 @@ impl Translation<'_> {
         }
     }
 
-    fn warn_unserved(&mut self, broker: &Broker, listener: &Listener, can_expose: bool) {
+    /// Warns about a listener for other machines, and says whether `--expose` would serve it.
+    fn warn_unserved(
+        &mut self,
+        brokers: &[Broker],
+        broker: &Broker,
+        listener: &Listener,
+        on_loopback: &[&Listener],
+    ) {
         let Listener { name, advertised_host: host, port: Some(port), .. } = listener else {
             return;
         };
+        let can_expose =
+            for_containers(brokers, on_loopback).iter().any(|other| other.name == *name);
         let fix = if can_expose {
             "add --expose HOST to serve it"
         } else {
@@ -179,6 +188,16 @@ impl Translation<'_> {
              loopback; {fix}"
         );
         self.setup.warnings.insert(broker.service.error_at(&port.location, &reason).message);
+    }
+}
+
+/// Returns the host that a listener advertises on loopback. A certificate for local use is more
+/// likely to name localhost than its address.
+fn loopback_host(listener: &Listener) -> &'static str {
+    if listener.protocol.ends_with("SSL") && listener.advertised_host != "127.0.0.1" {
+        "localhost"
+    } else {
+        "127.0.0.1"
     }
 }
 

@@ -43,6 +43,29 @@ const REGISTRY_SECURITY: [&str; 3] = [
 ];
 const CONFIG_FILES: [&str; 2] = ["/etc/redpanda/.bootstrap.yaml", "/etc/redpanda/redpanda.yaml"];
 
+/// The places that can list the addresses of a server, in falling precedence.
+struct AddressSources {
+    flag: &'static str,
+    variable: &'static str,
+    property: &'static str,
+}
+
+const KAFKA_API: AddressSources = AddressSources {
+    flag: "kafka-addr",
+    variable: "REDPANDA_KAFKA_ADDRESS",
+    property: "kafka_api",
+};
+const ADVERTISED_KAFKA_API: AddressSources = AddressSources {
+    flag: "advertise-kafka-addr",
+    variable: "REDPANDA_ADVERTISE_KAFKA_ADDRESS",
+    property: "advertised_kafka_api",
+};
+const REGISTRY_API: AddressSources = AddressSources {
+    flag: "schema-registry-addr",
+    variable: "REDPANDA_SCHEMA_REGISTRY_ADDRESS",
+    property: "schema_registry.schema_registry_api",
+};
+
 pub struct Redpanda {
     /// The service, with a Kafka image's variables.
     pub service: Service,
@@ -63,90 +86,35 @@ pub struct BuiltinRegistry {
 pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Redpanda, Failure> {
     let arguments = Arguments::parse(&redpanda_arguments(script).unwrap_or_default());
     let properties = properties(service, &arguments, setup)?;
-    let get = |key: &str| properties.get(key).map(String::as_str);
-    let mut variables = Settings::new();
-    let mut ignored = Vec::new();
-    let mut set = |name: &str, value: &str| {
-        variables.insert(format!("KAFKA_{name}"), value.to_owned());
-    };
 
-    let addresses = |flag: &str, variable: &str, key: &str| {
-        let list = Some(arguments.all(flag).join(","))
-            .filter(|list| !list.is_empty())
-            .or(service.variable(variable).map(str::to_owned));
-        list.map_or_else(
-            || listeners_in(&properties, key),
-            |list| items(&list).map(listener).collect(),
-        )
-    };
-    let mut bound = addresses("kafka-addr", "REDPANDA_KAFKA_ADDRESS", "kafka_api");
-    let advertised = addresses(
-        "advertise-kafka-addr",
-        "REDPANDA_ADVERTISE_KAFKA_ADDRESS",
-        "advertised_kafka_api",
-    );
+    let mut bound = addresses(service, &arguments, &properties, &KAFKA_API);
+    let advertised = addresses(service, &arguments, &properties, &ADVERTISED_KAFKA_API);
     if bound.is_empty() {
-        bound.push((
-            advertised.first().map_or("PLAINTEXT", |(name, _)| name.as_str()).to_owned(),
-            ":9092".to_owned(),
-        ));
+        let name = advertised.first().map_or("PLAINTEXT", |(name, _)| name.as_str());
+        bound.push((name.to_owned(), ":9092".to_owned()));
     }
-
     let protocols = protocols(service, &properties, &bound)?;
-    for (variable, listeners) in [("LISTENERS", &bound), ("ADVERTISED_LISTENERS", &advertised)] {
-        set(
-            variable,
-            &listeners
-                .iter()
-                .map(|(name, address)| format!("{name}://{address}"))
-                .collect::<Vec<_>>()
-                .join(","),
-        );
-    }
-    set("LISTENER_SECURITY_PROTOCOL_MAP", &protocols.join(","));
-
-    if get("kafka_enable_authorization").or(get("enable_sasl")) == Some("true") {
-        set("AUTHORIZER_CLASS_NAME", "StandardAuthorizer");
-        set(
-            "SUPER_USERS",
-            &items(get("superusers").unwrap_or_default())
-                .map(|user| format!("User:{user};"))
-                .collect::<String>(),
-        );
-    }
     if let Some(key) = enabled(&properties, &BROKER_SECURITY) {
         return Err(unsupported(service, &key));
     }
 
-    for (key, value) in &properties {
-        match EQUIVALENTS.iter().find(|(own, _)| *own == key.as_str()) {
-            Some((_, variable)) => set(variable, value),
-            None if OTHER_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix)) => {}
-            None if key.starts_with("schema_registry.") => {}
-            None => ignored.push(key.clone()),
-        }
-    }
+    let mut variables = Settings::new();
+    set(&mut variables, "LISTENERS", &listener_list(&bound));
+    set(&mut variables, "ADVERTISED_LISTENERS", &listener_list(&advertised));
+    set(&mut variables, "LISTENER_SECURITY_PROTOCOL_MAP", &protocols.join(","));
+    set_authorizer(&mut variables, &properties);
+    let ignored = set_equivalents(&mut variables, &properties);
     if let Some(id) = arguments.last("node-id") {
-        set("NODE_ID", id);
+        set(&mut variables, "NODE_ID", id);
+    }
+    translate_mechanisms(&mut variables, &protocols);
+
+    let mut credential = service.variable("RP_BOOTSTRAP_USER").unwrap_or_default().split(':');
+    if let (Some(name), Some(password)) = (credential.next(), credential.next()) {
+        setup.users.insert(name.to_owned(), password.to_owned());
     }
 
-    let mechanisms =
-        variables.remove("KAFKA_SASL_ENABLED_MECHANISMS").unwrap_or("SCRAM".to_owned());
-    if protocols.iter().any(|protocol| protocol.ends_with(":SASL_PLAINTEXT")) {
-        variables.insert(
-            "KAFKA_SASL_ENABLED_MECHANISMS".to_owned(),
-            mechanisms.replace("SCRAM", "SCRAM-SHA-256,SCRAM-SHA-512"),
-        );
-    }
-    let mut credential =
-        service.variable("RP_BOOTSTRAP_USER").unwrap_or_default().split(':').map(str::to_owned);
-    setup.users.extend(credential.next().zip(credential.next()));
-
-    let registries = addresses(
-        "schema-registry-addr",
-        "REDPANDA_SCHEMA_REGISTRY_ADDRESS",
-        "schema_registry.schema_registry_api",
-    );
+    let registries = addresses(service, &arguments, &properties, &REGISTRY_API);
     let registry = builtin_registry(service, &properties, &registries);
 
     let has_seeds = arguments.last("seeds").is_some()
@@ -159,6 +127,70 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
         has_seeds,
         ignored,
     })
+}
+
+/// Returns the name and address of each listener of a server.
+fn addresses(
+    service: &Service,
+    arguments: &Arguments<'_>,
+    properties: &Settings,
+    sources: &AddressSources,
+) -> Vec<(String, String)> {
+    let by_flag = arguments.all(sources.flag).join(",");
+    if !by_flag.is_empty() {
+        return items(&by_flag).map(listener).collect();
+    }
+    match service.variable(sources.variable) {
+        Some(list) => items(list).map(listener).collect(),
+        None => listeners_in(properties, sources.property),
+    }
+}
+
+/// Formats listeners as `NAME://HOST:PORT,…`.
+fn listener_list(listeners: &[(String, String)]) -> String {
+    let listeners = listeners.iter().map(|(name, address)| format!("{name}://{address}"));
+    listeners.collect::<Vec<_>>().join(",")
+}
+
+/// Sets the variable `KAFKA_{name}`.
+fn set(variables: &mut Settings, name: &str, value: &str) {
+    variables.insert(format!("KAFKA_{name}"), value.to_owned());
+}
+
+/// Sets the authorizer and the super users, if authorization is on. It defaults to `enable_sasl`.
+fn set_authorizer(variables: &mut Settings, properties: &Settings) {
+    let is_enabled = properties.get("kafka_enable_authorization").or(properties.get("enable_sasl"));
+    if is_enabled.map(String::as_str) != Some("true") {
+        return;
+    }
+    let users = items(properties.get("superusers").map_or("", String::as_str));
+    set(variables, "AUTHORIZER_CLASS_NAME", "StandardAuthorizer");
+    set(variables, "SUPER_USERS", &users.map(|user| format!("User:{user};")).collect::<String>());
+}
+
+/// Sets the variables in [`EQUIVALENTS`], and returns the properties that have no effect.
+fn set_equivalents(variables: &mut Settings, properties: &Settings) -> Vec<String> {
+    let mut ignored = Vec::new();
+    for (key, value) in properties {
+        match EQUIVALENTS.iter().find(|(own, _)| *own == key.as_str()) {
+            Some((_, variable)) => set(variables, variable, value),
+            None if OTHER_PREFIXES.split(' ').any(|prefix| key.starts_with(prefix)) => {}
+            None if key.starts_with("schema_registry.") => {}
+            None => ignored.push(key.clone()),
+        }
+    }
+    ignored
+}
+
+/// Replaces Redpanda's default mechanism `SCRAM` with Kafka's two. Removes the mechanisms if no
+/// listener uses SASL.
+fn translate_mechanisms(variables: &mut Settings, protocols: &[String]) {
+    let mechanisms =
+        variables.remove("KAFKA_SASL_ENABLED_MECHANISMS").unwrap_or("SCRAM".to_owned());
+    if protocols.iter().any(|protocol| protocol.ends_with(":SASL_PLAINTEXT")) {
+        let mechanisms = mechanisms.replace("SCRAM", "SCRAM-SHA-256,SCRAM-SHA-512");
+        set(variables, "SASL_ENABLED_MECHANISMS", &mechanisms);
+    }
 }
 
 /// Returns `NAME:PROTOCOL` for each listener.

@@ -68,9 +68,6 @@ impl Service {
         documents: &[Node],
         active_profiles: &[&str],
     ) -> Service {
-        let all = |key: &str| values(layers, key);
-        let last = |key: &str| all(key).pop();
-        let items = |key: &str| all(key).into_iter().flat_map(Node::items).collect::<Vec<_>>();
         let location = layers
             .iter()
             .rfind(|layer| layer.get("image").is_some())
@@ -84,74 +81,35 @@ impl Service {
             ..Service::default()
         };
 
-        let image = service.optional_text(last("image")).to_ascii_lowercase();
-        let tag_start = image.rfind('/').map_or(0, |slash| slash + 1);
-        service.image = image
-            [..image[tag_start..].find([':', '@']).map_or(image.len(), |end| tag_start + end)]
-            .to_owned();
-        if let Some(node) = last("entrypoint") {
-            service.entrypoint = service.arguments(node);
-        }
-        if let Some(node) = last("command") {
-            service.command = service.arguments(node);
-        }
-        service.command_location = last("command")
-            .or(last("entrypoint"))
-            .map_or_else(|| service.location.clone(), Node::location);
-        for command in items("post_start").into_iter().filter_map(|hook| hook.get("command")) {
-            let arguments = service.arguments(command);
-            service.hooks.push(arguments);
-        }
-        if let Some(test) = all("healthcheck").into_iter().rev().find_map(|check| check.get("test"))
-        {
-            service.health_check = service.health_check_arguments(test);
-        }
-        service.working_dir = service.optional_text(last("working_dir")).into();
-        service.has_host_network = service.optional_text(last("network_mode")) == "host";
-        let replicas = all("deploy").into_iter().rev().find_map(|deploy| deploy.get("replicas"));
-        service.replicas = service.optional_text(replicas.or(last("scale"))).parse().ok();
+        let image = service.optional_text(last_value(layers, "image")).to_ascii_lowercase();
+        service.image = without_tag(&image).to_owned();
+        service.read_commands(layers);
+        service.working_dir = service.optional_text(last_value(layers, "working_dir")).into();
+        service.has_host_network =
+            service.optional_text(last_value(layers, "network_mode")) == "host";
+        service.read_activation(layers, active_profiles);
 
-        let profiles = service.texts(items("profiles"));
-        if !profiles.is_empty()
-            && !active_profiles
-                .iter()
-                .any(|active| *active == "*" || profiles.iter().any(|own| own == active))
-        {
-            service.inactive =
-                Some(format!("COMPOSE_PROFILES does not include {}", profiles.join(" or ")));
-        } else if service.replicas == Some(0) {
-            service.inactive = Some("it has 0 replicas".to_owned());
-        }
-
-        for entry in items("env_file") {
+        // `environment` overrides the files.
+        for entry in list_items(layers, "env_file") {
             service.add_env_file(entry);
         }
-        for node in all("environment") {
+        for node in values(layers, "environment") {
             service.add_environment(node);
         }
-        for entry in items("ports") {
+        for entry in list_items(layers, "ports") {
             service.add_port(entry);
         }
-        for entry in items("volumes") {
+        for entry in list_items(layers, "volumes") {
             service.add_volume(entry);
         }
         for (kind, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
-            for entry in items(kind) {
+            for entry in list_items(layers, kind) {
                 service.add_file(entry, &values(documents, kind), directory);
             }
         }
 
-        let aliases = all("networks")
-            .into_iter()
-            .flat_map(Node::entries)
-            .filter_map(|(_, network)| network.get("aliases"));
-        for node in
-            aliases.flat_map(Node::items).chain(last("hostname")).chain(last("container_name"))
-        {
-            let name = service.text(node);
-            service.host_names.push(name);
-        }
-        for entry in items("depends_on") {
+        service.read_host_names(layers);
+        for entry in list_items(layers, "depends_on") {
             service.depends_on.extend(entry.entries().iter().map(|(name, _)| name.clone()));
             if let Value::Text(name) = &entry.value {
                 service.depends_on.push(name.clone());
@@ -227,6 +185,64 @@ impl Service {
 
     pub fn error_at(&self, location: &str, reason: &str) -> Failure {
         error_at(location, &format!("service '{}': {reason}", self.name))
+    }
+
+    /// Reads the entrypoint, the command, the hooks and the health check.
+    fn read_commands(&mut self, layers: &[Node]) {
+        let entrypoint = last_value(layers, "entrypoint");
+        let command = last_value(layers, "command");
+        if let Some(node) = entrypoint {
+            self.entrypoint = self.arguments(node);
+        }
+        if let Some(node) = command {
+            self.command = self.arguments(node);
+        }
+        self.command_location = match command.or(entrypoint) {
+            Some(node) => node.location(),
+            None => self.location.clone(),
+        };
+        for hook in list_items(layers, "post_start") {
+            if let Some(command) = hook.get("command") {
+                let arguments = self.arguments(command);
+                self.hooks.push(arguments);
+            }
+        }
+        if let Some(test) = last_field(layers, "healthcheck", "test") {
+            self.health_check = self.health_check_arguments(test);
+        }
+    }
+
+    /// Reads the replicas and profiles, which decide whether Compose would start the service.
+    fn read_activation(&mut self, layers: &[Node], active_profiles: &[&str]) {
+        let replicas = last_field(layers, "deploy", "replicas").or(last_value(layers, "scale"));
+        self.replicas = self.optional_text(replicas).parse().ok();
+
+        let profiles = self.texts(list_items(layers, "profiles"));
+        let has_active_profile = active_profiles
+            .iter()
+            .any(|active| *active == "*" || profiles.iter().any(|own| own == active));
+        if !profiles.is_empty() && !has_active_profile {
+            self.inactive =
+                Some(format!("COMPOSE_PROFILES does not include {}", profiles.join(" or ")));
+        } else if self.replicas == Some(0) {
+            self.inactive = Some("it has 0 replicas".to_owned());
+        }
+    }
+
+    /// Reads the network aliases, the host name and the container name.
+    fn read_host_names(&mut self, layers: &[Node]) {
+        let aliases = values(layers, "networks")
+            .into_iter()
+            .flat_map(Node::entries)
+            .filter_map(|(_, network)| network.get("aliases"));
+        let nodes = aliases
+            .flat_map(Node::items)
+            .chain(last_value(layers, "hostname"))
+            .chain(last_value(layers, "container_name"));
+        for node in nodes {
+            let name = self.text(node);
+            self.host_names.push(name);
+        }
     }
 
     fn fail(&mut self, node: &Node, reason: &str) {
@@ -444,6 +460,30 @@ fn values<'a>(layers: &'a [Node], key: &str) -> Vec<&'a Node> {
         }
     }
     values
+}
+
+/// Returns the value of `key` with the highest precedence.
+fn last_value<'a>(layers: &'a [Node], key: &str) -> Option<&'a Node> {
+    values(layers, key).pop()
+}
+
+/// Returns the value of `field` in the mapping `key` with the highest precedence.
+fn last_field<'a>(layers: &'a [Node], key: &str, field: &str) -> Option<&'a Node> {
+    values(layers, key).into_iter().rev().find_map(|mapping| mapping.get(field))
+}
+
+/// Returns the items of the list `key`, merged from all layers.
+fn list_items<'a>(layers: &'a [Node], key: &str) -> Vec<&'a Node> {
+    values(layers, key).into_iter().flat_map(Node::items).collect()
+}
+
+/// Removes an image's tag and digest. A colon before the last slash belongs to a registry's port.
+fn without_tag(image: &str) -> &str {
+    let name_start = image.rfind('/').map_or(0, |slash| slash + 1);
+    match image[name_start..].find([':', '@']) {
+        Some(name_len) => &image[..name_start + name_len],
+        None => image,
+    }
 }
 
 fn host_path(node: &Node, path: &str) -> PathBuf {

@@ -15,11 +15,21 @@ const TOPICS_MAX: usize = 10_000;
 /// The variable of wurstmeister's image.
 const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 const DEBEZIUM_TOPICS_VARIABLE: &str = "CREATE_TOPICS";
+/// The programs whose calls are read.
+const TOOLS: [&str; 6] = [
+    "kafka-topics",
+    "kafka-configs",
+    "kafka-acls",
+    "kafka-storage",
+    "kafka-console-producer",
+    "rpk",
+];
 /// The options of these tools that take no value.
 const SWITCHES: &str = "create alter delete list describe if-not-exists if-exists force \
      disable-rack-aware add remove no-confirm verbose v dry d compact ignore-cluster-id \
      ignore-formatted standalone";
 const NOT_KNOWN: &str = "an argument is known only when the script runs";
+const PRODUCES: &str = "it produces records; use 'klog produce'";
 
 /// The set-up that the project applies after its brokers have started.
 #[derive(Default)]
@@ -189,72 +199,86 @@ impl Setup {
         contribution
     }
 
+    /// Applies one command of a script, or returns why klog skips it.
     fn add_command(
         &mut self,
         service: &Service,
         words: &[&str],
         contribution: &mut Contribution,
     ) -> Result<(), String> {
-        let tools = [
-            "kafka-topics",
-            "kafka-configs",
-            "kafka-acls",
-            "kafka-storage",
-            "kafka-console-producer",
-            "rpk",
-        ];
         // The tool may follow a wrapper such as `timeout 60`.
-        let Some(start) = words.iter().position(|word| tools.contains(&program_name(word))) else {
-            let is_hidden = mentions_setup(&words.join(" "))
-                || words.first().is_some_and(|name| name.contains(UNKNOWN))
-                    && words.contains(&"--create");
-            return if is_hidden {
-                Err(format!("it calls a Kafka tool through {}", program_name(words[0])))
-            } else {
-                Ok(())
-            };
+        let Some(start) = words.iter().position(|word| TOOLS.contains(&program_name(word))) else {
+            let has_unknown_program = words.first().is_some_and(|name| name.contains(UNKNOWN));
+            if mentions_setup(&words.join(" "))
+                || has_unknown_program && words.contains(&"--create")
+            {
+                return Err(format!("it calls a Kafka tool through {}", program_name(words[0])));
+            }
+            return Ok(());
         };
 
         let arguments = Arguments::parse(&words[start + 1..]);
+        match program_name(words[start]) {
+            "kafka-topics" => self.apply_kafka_topics(&arguments, contribution)?,
+            "kafka-configs" if arguments.has("alter") => {
+                self.alter_configs(&arguments, contribution)?
+            }
+            "kafka-storage" => {
+                for user in arguments.all("add-scram S") {
+                    let name = scram_field(&user, "name").unwrap_or(UNKNOWN);
+                    self.add_user(name, scram_field(&user, "password"), contribution)?;
+                }
+            }
+            "kafka-acls" if !arguments.has("list") => self.set_acl_error(service),
+            "kafka-console-producer" => return Err(PRODUCES.to_owned()),
+            "rpk" => self.apply_rpk(service, &arguments, contribution)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Applies `kafka-topics --create`, `--alter` or `--delete`.
+    fn apply_kafka_topics(
+        &mut self,
+        arguments: &Arguments<'_>,
+        contribution: &mut Contribution,
+    ) -> Result<(), String> {
+        let topic = arguments.last("topic");
         let partitions = arguments.last("partitions p");
         let configs = arguments.all("config");
-        match (program_name(words[start]), arguments.operands.as_slice()) {
-            ("kafka-topics", operands) if arguments.has("create") => {
-                if arguments.all("topic").len() > 1 {
-                    return Err(
-                        "one command has --topic twice; separate commands with ';' or '&&'"
-                            .to_owned(),
-                    );
-                }
-                if arguments.has("replica-assignment") {
-                    return Err("--replica-assignment is not supported".to_owned());
-                }
-                if operands.iter().any(|word| word.contains(UNKNOWN)) {
-                    return Err(NOT_KNOWN.to_owned());
-                }
-                let name = arguments.last("topic").ok_or(NOT_KNOWN)?;
-                self.create(name, partitions, arguments.last("replication-factor"), &configs)?;
-                contribution.topics.insert(name.to_owned());
+        if arguments.has("create") {
+            if arguments.all("topic").len() > 1 {
+                return Err(
+                    "one command has --topic twice; separate commands with ';' or '&&'".to_owned()
+                );
             }
-            ("kafka-topics", _) if arguments.has("alter") => {
-                self.alter(arguments.last("topic").unwrap_or(UNKNOWN), partitions, &configs)?
+            if arguments.has("replica-assignment") {
+                return Err("--replica-assignment is not supported".to_owned());
             }
-            ("kafka-topics", _) if arguments.has("delete") => {
-                self.delete(&Vec::from_iter(arguments.last("topic")), contribution)
+            if arguments.operands.iter().any(|word| word.contains(UNKNOWN)) {
+                return Err(NOT_KNOWN.to_owned());
             }
-            ("kafka-configs", _) if arguments.has("alter") => {
-                self.alter_configs(&arguments, contribution)?;
-            }
-            ("kafka-storage", _) => {
-                for user in arguments.all("add-scram S") {
-                    self.add_user(
-                        scram_field(&user, "name").unwrap_or(UNKNOWN),
-                        scram_field(&user, "password"),
-                        contribution,
-                    )?;
-                }
-            }
-            ("rpk", ["topic", "create", names @ ..]) => {
+            let name = topic.ok_or(NOT_KNOWN)?;
+            self.create(name, partitions, arguments.last("replication-factor"), &configs)?;
+            contribution.topics.insert(name.to_owned());
+        } else if arguments.has("alter") {
+            self.alter(topic.unwrap_or(UNKNOWN), partitions, &configs)?;
+        } else if arguments.has("delete") {
+            self.delete(topic.as_slice(), contribution);
+        }
+        Ok(())
+    }
+
+    /// Applies a subcommand of `rpk`.
+    fn apply_rpk(
+        &mut self,
+        service: &Service,
+        arguments: &Arguments<'_>,
+        contribution: &mut Contribution,
+    ) -> Result<(), String> {
+        match arguments.operands.as_slice() {
+            ["topic", "create", names @ ..] => {
+                let partitions = arguments.last("partitions p");
                 let mut configs = arguments.all("topic-config c");
                 if arguments.has("compact") {
                     configs.push("cleanup.policy=compact".to_owned());
@@ -264,46 +288,39 @@ impl Setup {
                     contribution.topics.insert((*name).to_owned());
                 }
             }
-            ("rpk", ["topic", "alter-config", names @ ..]) => {
+            ["topic", "alter-config", names @ ..] => {
                 for name in names {
                     self.alter(name, None, &arguments.all("set s"))?;
                 }
             }
-            ("rpk", ["topic", "delete", names @ ..]) => self.delete(names, contribution),
-            ("rpk", ["cluster", "config", "set", key, value]) => {
+            ["topic", "delete", names @ ..] => self.delete(names, contribution),
+            ["cluster", "config", "set", key, value] => {
                 self.redpanda_configs.push(((*key).to_owned(), (*value).to_owned()))
             }
-            ("rpk", ["security" | "acl", "user", "create", name]) => {
-                self.add_user(
-                    name,
-                    arguments
-                        .last("new-password")
-                        .or(arguments.last("p"))
-                        .or(arguments.last("password")),
-                    contribution,
-                )?;
+            ["security" | "acl", "user", "create", name] => {
+                let password = arguments
+                    .last("new-password")
+                    .or(arguments.last("p"))
+                    .or(arguments.last("password"));
+                self.add_user(name, password, contribution)?;
             }
-            ("kafka-acls", _)
-            | ("rpk", ["acl", "create", ..] | ["security", "acl", "create", ..])
-                if !arguments.has("list") =>
-            {
-                let failure = service.error_at(
-                    &service.command_location,
-                    "klog cannot apply the ACLs that this script creates",
-                );
-                self.acl_error = Some(failure.hint(
-                    "give the service a profile so that klog skips it, then use 'klog acl add'",
-                ));
+            ["acl", "create", ..] | ["security", "acl", "create", ..] if !arguments.has("list") => {
+                self.set_acl_error(service)
             }
-            ("kafka-console-producer", _) | ("rpk", ["topic", "produce", ..]) => {
-                return Err("it produces records; use 'klog produce'".into());
-            }
-            ("rpk", ["topic", "add-partitions", ..]) => {
+            ["topic", "produce", ..] => return Err(PRODUCES.to_owned()),
+            ["topic", "add-partitions", ..] => {
                 return Err("rpk topic add-partitions is not supported".to_owned());
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Records that the service creates ACLs, which matters only if the brokers have an authorizer.
+    fn set_acl_error(&mut self, service: &Service) {
+        let reason = "klog cannot apply the ACLs that this script creates";
+        let hint = "give the service a profile so that klog skips it, then use 'klog acl add'";
+        self.acl_error = Some(service.error_at(&service.command_location, reason).hint(hint));
     }
 
     /// Applies `kafka-configs --alter`.

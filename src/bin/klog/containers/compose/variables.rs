@@ -18,6 +18,8 @@ const PROJECT_BYTES_MAX: usize = 16 << 20;
 /// What a value costs besides its text, so that empty ones are limited too.
 const VALUE_BYTES: usize = 64;
 const NESTING_MAX: usize = 32;
+const SYNTAX: &str = "invalid variable reference: expected ${NAME} or ${NAME:-DEFAULT}; write $$ \
+     for a literal $";
 
 /// The variables that a file can refer to.
 #[derive(Clone, Default)]
@@ -104,8 +106,6 @@ impl Variables {
         unset: &mut Vec<String>,
         depth: usize,
     ) -> Result<String, String> {
-        const SYNTAX: &str = "invalid variable reference: expected ${NAME} or ${NAME:-DEFAULT}; \
-             write $$ for a literal $";
         let mut expanded = String::new();
         self.spend(text.len())?;
         while let Some((before, after)) = text.split_once('$') {
@@ -130,34 +130,44 @@ impl Variables {
             };
             text = rest;
 
-            let value = self.get(name).or(fallback.get(name).map(String::as_str));
-            // With a colon, an empty variable counts as unset.
-            let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
-            let replacement =
-                match (modifier.strip_prefix(':').unwrap_or(modifier).split_at_checked(1), value) {
-                    (_, None) if modifier.is_empty() => {
-                        unset.push(name.to_owned());
-                        String::new()
-                    }
-                    (_, Some(value)) if modifier.is_empty() => value.to_owned(),
-                    (Some(("-" | "?", _)), Some(value)) => value.to_owned(),
-                    (Some(("-", word)), None) | (Some(("+", word)), Some(_)) => {
-                        self.expand(word, fallback, unset, depth + 1)?
-                    }
-                    (Some(("+", _)), None) => String::new(),
-                    (Some(("?", message)), None) => {
-                        return Err(format!(
-                            "the required variable {name} has no value: {message}"
-                        )
-                        .trim_end_matches([':', ' '])
-                        .to_owned());
-                    }
-                    _ => return Err(SYNTAX.to_owned()),
-                };
+            let replacement = self.substitute(name, modifier, fallback, unset, depth)?;
             self.spend(replacement.len())?;
             expanded += &replacement;
         }
         Ok(expanded + text)
+    }
+
+    /// Returns the text that replaces a reference to `name` with a `modifier` such as `:-default`.
+    fn substitute(
+        &self,
+        name: &str,
+        modifier: &str,
+        fallback: &Settings,
+        unset: &mut Vec<String>,
+        depth: usize,
+    ) -> Result<String, String> {
+        let value = self.get(name).or(fallback.get(name).map(String::as_str));
+        if modifier.is_empty() {
+            if value.is_none() {
+                unset.push(name.to_owned());
+            }
+            return Ok(value.unwrap_or_default().to_owned());
+        }
+
+        // With a colon, an empty variable counts as unset.
+        let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
+        let modifier = modifier.strip_prefix(':').unwrap_or(modifier);
+        let (operator, operand) = modifier.split_at_checked(1).ok_or(SYNTAX)?;
+        match (operator, value) {
+            ("-" | "?", Some(value)) => Ok(value.to_owned()),
+            ("-", None) | ("+", Some(_)) => self.expand(operand, fallback, unset, depth + 1),
+            ("+", None) => Ok(String::new()),
+            ("?", None) => {
+                let message = format!("the required variable {name} has no value: {operand}");
+                Err(message.trim_end_matches([':', ' ']).to_owned())
+            }
+            _ => Err(SYNTAX.to_owned()),
+        }
     }
 
     /// Returns the name, value and line of each variable in a file. Errors never quote a value.

@@ -262,49 +262,63 @@ impl Plan {
             return Err(PageError::conflict("the topic was deleted and recreated"));
         }
 
-        let missing = Vec::from_iter(failed.union(&origin.excluded).map(i32::to_string));
-        let unavailable = (!missing.is_empty()).then(|| {
-            let noun = if missing.len() == 1 { "partition" } else { "partitions" };
-            // The message stays on the screen, so it must not describe the present.
-            let cause = match watermarks.failed.first() {
-                Some((_, ClientError::NoLeader { .. })) => {
-                    "no leader at the last attempt".to_owned()
-                }
-                Some((_, error)) => error.to_string(),
-                None => "unavailable when the list was loaded".to_owned(),
-            };
-            format!("Records of {noun} {} are missing: {cause}. r reloads", missing.join(", "))
-        });
-
+        let unavailable = describe_missing(&(&failed | &origin.excluded), &watermarks);
         let logs: Ranges = watermarks
             .partitions()
             .filter(|tp| !origin.excluded.contains(&tp.partition.get()))
             .filter_map(|tp| watermarks.of(tp).map(|(start, end)| (tp.clone(), start..end)))
             .collect_map();
-        let mut unread = BTreeMap::new();
-        for (tp, log) in &logs {
-            let index = tp.partition.get();
-            let start = log.start.get();
-            let end = log.end.get();
-            let position = origin.offsets.get(&index).copied().unwrap_or(start);
-            if position > end {
-                return Err(PageError::conflict(format!("{tp} was truncated to offset {end}")));
-            }
-            let range = match request {
-                Request::Before(_) | Request::Older(_) => start..position,
-                Request::Newer(_) | Request::Latest(_) => position.max(start)..end,
-            };
-            if matches!(request, Request::Latest(_)) {
-                origin.offsets.insert(index, end);
-            }
-            unread.insert(index, range);
-        }
+        let unread = unread_ranges(&logs, &request, &mut origin)?;
         let order = match request {
             Request::Newer(_) => Order::OldestFirst,
             Request::Before(_) | Request::Older(_) | Request::Latest(_) => Order::NewestFirst,
         };
         Ok(Plan { order, origin, logs, unread, unavailable, offline: failed, is_held_back })
     }
+}
+
+/// Returns the offsets in `logs` that the page may cover. For [`Request::Latest`], also moves
+/// `origin` to the end offsets, where that page begins.
+fn unread_ranges(
+    logs: &Ranges,
+    request: &Request,
+    origin: &mut Cursor,
+) -> Result<BTreeMap<i32, Range<i64>>> {
+    let mut unread = BTreeMap::new();
+    for (tp, log) in logs {
+        let index = tp.partition.get();
+        let start = log.start.get();
+        let end = log.end.get();
+        let position = origin.offsets.get(&index).copied().unwrap_or(start);
+        if position > end {
+            return Err(PageError::conflict(format!("{tp} was truncated to offset {end}")));
+        }
+        let range = match request {
+            Request::Before(_) | Request::Older(_) => start..position,
+            Request::Newer(_) | Request::Latest(_) => position.max(start)..end,
+        };
+        if matches!(request, Request::Latest(_)) {
+            origin.offsets.insert(index, end);
+        }
+        unread.insert(index, range);
+    }
+    Ok(unread)
+}
+
+/// Returns the message about the partitions that a page leaves out, if there are any.
+fn describe_missing(missing: &BTreeSet<i32>, watermarks: &Watermarks) -> Option<String> {
+    if missing.is_empty() {
+        return None;
+    }
+    let noun = if missing.len() == 1 { "partition" } else { "partitions" };
+    let indexes = Vec::from_iter(missing.iter().map(i32::to_string)).join(", ");
+    // The message stays on the screen, so it must not describe the present.
+    let cause = match watermarks.failed.first() {
+        Some((_, ClientError::NoLeader { .. })) => "no leader at the last attempt".to_owned(),
+        Some((_, error)) => error.to_string(),
+        None => "unavailable when the list was loaded".to_owned(),
+    };
+    Some(format!("Records of {noun} {indexes} are missing: {cause}. r reloads"))
 }
 
 /// Fetches the offsets that the client can read, and whether a transaction hides later ones.

@@ -50,24 +50,7 @@ impl Header {
             .iter()
             .map(|delimiter| Sample::read(&input[start..], at_end, *delimiter))
             .collect();
-        let Some(sample) = samples
-            .iter()
-            .min_by_key(|sample| Reverse(sample.score()))
-            .filter(|sample| at_end || sample.is_conclusive())
-        else {
-            return Ok(None);
-        };
-
-        // Delimiters that fit as many rows. Later rows may still tell them apart.
-        let rivals: Vec<&Sample> = samples
-            .iter()
-            .filter(|other| other.score().0 > 1 && other.score().0 == sample.score().0)
-            .collect();
-        if rivals.len() > 1 && !at_end && sample.rows.len() < SAMPLE_ROWS {
-            return Ok(None);
-        }
-
-        let sample = if rivals.len() > 1 { break_tie(rivals, warnings)? } else { sample };
+        let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
             return if sample.has_unclosed_quote {
@@ -80,27 +63,7 @@ impl Header {
         RowReader::new(&input[start..][span.clone()], true, sample.delimiter).read(&mut row);
 
         let names = column_names(&row)?;
-        let shown = excerpt(names.join(", ").as_bytes());
-        if index > 0 {
-            warnings.add(&format!(
-                "skipped {index} title {} above the header '{shown}'",
-                if index == 1 { "row" } else { "rows" }
-            ));
-        } else if samples.iter().any(|other| {
-            other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())
-        }) {
-            warnings.add(&format!(
-                "the first row, '{shown}', is used as the header; if it is a title, add a blank \
-                 line below it"
-            ));
-        } else if has_number(&row) && !allows_ambiguous {
-            return Err(format!(
-                "the first row, '{shown}', looks like data; add a row of column names above it, or \
-                 use it as the header with --allow-ambiguous"
-            ));
-        } else if names.len() == 1 && shown.contains([',', ';']) {
-            warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
-        }
+        check_header_row(&samples, index, &row, &names, allows_ambiguous, warnings)?;
 
         let is_padded = names.len() > 1
             && row.iter().take(names.len()).skip(1).all(|cell| cell.starts_with(b" "));
@@ -334,6 +297,67 @@ impl Sample {
         };
         if has_title || is_comment(title) { index } else { 0 }
     }
+}
+
+/// Returns the sample of the delimiter that fits best, or `None` if more input is needed to decide.
+fn choose_sample<'a>(
+    samples: &'a [Sample],
+    at_end: bool,
+    warnings: &mut Warnings,
+) -> Result<Option<&'a Sample>, String> {
+    let Some(best) = samples.iter().min_by_key(|sample| Reverse(sample.score())) else {
+        return Ok(None);
+    };
+    if !at_end && !best.is_conclusive() {
+        return Ok(None);
+    }
+
+    // Delimiters that fit as many rows. Later rows may still tell them apart.
+    let rivals: Vec<&Sample> = samples
+        .iter()
+        .filter(|other| other.score().0 > 1 && other.score().0 == best.score().0)
+        .collect();
+    if rivals.len() <= 1 {
+        return Ok(Some(best));
+    }
+    if !at_end && best.rows.len() < SAMPLE_ROWS {
+        return Ok(None);
+    }
+    break_tie(rivals, warnings).map(Some)
+}
+
+/// Warns if `row`, the non-blank row at `index`, may not be the header. Fails if it looks like
+/// data.
+fn check_header_row(
+    samples: &[Sample],
+    index: usize,
+    row: &ByteRecord,
+    names: &[String],
+    allows_ambiguous: bool,
+    warnings: &mut Warnings,
+) -> Result<(), String> {
+    let shown = excerpt(names.join(", ").as_bytes());
+    if index > 0 {
+        warnings.add(&format!(
+            "skipped {index} title {} above the header '{shown}'",
+            if index == 1 { "row" } else { "rows" }
+        ));
+    } else if samples.iter().any(|other| {
+        other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())
+    }) {
+        warnings.add(&format!(
+            "the first row, '{shown}', is used as the header; if it is a title, add a blank \
+             line below it"
+        ));
+    } else if has_number(row) && !allows_ambiguous {
+        return Err(format!(
+            "the first row, '{shown}', looks like data; add a row of column names above it, or \
+             use it as the header with --allow-ambiguous"
+        ));
+    } else if names.len() == 1 && shown.contains([',', ';']) {
+        warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
+    }
+    Ok(())
 }
 
 /// Chooses among delimiters that split the header and the rows equally well. Fails if nothing

@@ -106,16 +106,9 @@ impl TableParser {
         warnings: &mut Warnings,
     ) -> Result<ParseStep<'a>, InputError> {
         let Some(consumed) = read_row(input, at_end, self.header.delimiter, &mut self.row) else {
-            return match padding_len(input) {
-                0 if at_end && !input.is_empty() => Err(InputError {
-                    reason: "a quote is not closed before the end of the input".to_owned(),
-                    consumed: Some(input.len()),
-                }),
-                0 => Ok(ParseStep::More),
-                len => Ok(ParseStep::Padding(len)),
-            };
+            return step_without_row(input, at_end);
         };
-        let mut width = filled_width(&self.row);
+        let width = filled_width(&self.row);
         if width == 0 {
             return Ok(ParseStep::Padding(consumed));
         }
@@ -127,16 +120,27 @@ impl TableParser {
         let invalid = |reason| InputError { reason, consumed: Some(consumed) };
         let text = &input[padding_len(input).min(consumed)..consumed];
         let text = text.strip_suffix(b"\n").or_else(|| text.strip_suffix(b"\r")).unwrap_or(text);
+        self.check_row(text, width).map_err(invalid)?;
+        if is_totals_row(&self.row) {
+            warnings
+                .add("a row looks like the totals of a spreadsheet; it is read like any other row");
+        }
+
+        self.convert_row(text).map_err(invalid)?;
+        let record = self.fields.record(&self.json, warnings).map_err(invalid)?;
+        Ok(ParseStep::Record(record, consumed))
+    }
+
+    /// Checks the quotes and the number of cells of the current row, which was read from `text` and
+    /// has the [`filled_width`] `width`. Splits a TSV row again if its quotes turn out to be data.
+    fn check_row(&mut self, text: &[u8], mut width: usize) -> Result<(), String> {
         // Databases and awk write TSV without quoting, so a quote may be data.
         let is_tsv = self.header.delimiter == b'\t';
-        let spans_lines = |text: &[u8]| memchr2(b'\n', b'\r', text).is_some();
         if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row) {
             if !is_tsv || spans_lines(text) {
-                return Err(invalid(
-                    "text follows a closing quote; quote the whole cell and double the quotes \
-                     inside it"
-                        .to_owned(),
-                ));
+                return Err("text follows a closing quote; quote the whole cell and double the \
+                     quotes inside it"
+                    .to_owned());
             }
             self.row.clear();
             self.row.extend(text.splitn(CELLS_MAX + 1, |byte| *byte == b'\t'));
@@ -146,28 +150,28 @@ impl TableParser {
             && spans_lines(text)
             && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t'))
         {
-            return Err(invalid(
-                "a quoted cell contains a line break and a tab, so its quotes may be data that \
-                 joins rows; if the file uses quoting, pass --allow-ambiguous"
+            return Err(
+                "a quoted cell contains a line break and a tab, so its quotes may be data \
+                 that joins rows; if the file uses quoting, pass --allow-ambiguous"
                     .to_owned(),
-            ));
+            );
         }
 
         if self.row.len() > CELLS_MAX {
-            return Err(invalid(format!("the row has more than the limit of {CELLS_MAX} cells")));
+            return Err(format!("the row has more than the limit of {CELLS_MAX} cells"));
         }
         if !(width..=self.row.len()).contains(&self.prefixes.len()) {
-            return Err(invalid(format!(
+            return Err(format!(
                 "expected {} cells as in the header, found {}",
                 self.prefixes.len(),
                 self.row.len()
-            )));
+            ));
         }
+        Ok(())
+    }
 
-        if is_totals_row(&self.row) {
-            warnings
-                .add("a row looks like the totals of a spreadsheet; it is read like any other row");
-        }
+    /// Writes the current row, which was read from `text`, to `self.json`.
+    fn convert_row(&mut self, text: &[u8]) -> Result<(), String> {
         let quoted: Vec<bool> = if self.header.is_padded {
             cell_spans(text, &self.row).map(|(quoted, _)| quoted).collect()
         } else {
@@ -187,14 +191,29 @@ impl TableParser {
                 continue;
             }
             let converted = self.converter.convert(self.types[index], cell);
-            let converted = converted.map_err(|reason| {
-                invalid(format!("column {}: {reason}", self.header.names[index]))
-            })?;
+            let converted = converted
+                .map_err(|reason| format!("column {}: {reason}", self.header.names[index]))?;
             write_escaped(&mut self.json, converted.as_ref().map_or(cell, String::as_bytes));
         }
         self.json.extend_from_slice(b"\"}");
-        Ok(ParseStep::Record(self.fields.record(&self.json, warnings).map_err(invalid)?, consumed))
+        Ok(())
     }
+}
+
+/// Returns the result for input that does not start with a complete row.
+fn step_without_row<'a>(input: &[u8], at_end: bool) -> Result<ParseStep<'a>, InputError> {
+    match padding_len(input) {
+        0 if at_end && !input.is_empty() => Err(InputError {
+            reason: "a quote is not closed before the end of the input".to_owned(),
+            consumed: Some(input.len()),
+        }),
+        0 => Ok(ParseStep::More),
+        len => Ok(ParseStep::Padding(len)),
+    }
+}
+
+fn spans_lines(text: &[u8]) -> bool {
+    memchr2(b'\n', b'\r', text).is_some()
 }
 
 /// Removes the byte order mark and the quotes that the first header cell of a concatenated file may

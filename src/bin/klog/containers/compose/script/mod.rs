@@ -96,26 +96,14 @@ impl Reader<'_> {
     }
 
     fn step(&mut self, step: &Step) {
-        let input = std::mem::replace(&mut self.output, UNKNOWN.to_owned());
+        let previous_output = std::mem::replace(&mut self.output, UNKNOWN.to_owned());
+        let input = if step.link == Link::Pipe { previous_output.as_str() } else { UNKNOWN };
         match &step.statement {
             Statement::Command(words) => {
-                self.command(words, if step.link == Link::Pipe { &input } else { UNKNOWN });
+                self.command(words, input);
                 return;
             }
-            Statement::Array { name, items } => {
-                let items = self.fields(items).join(SEPARATOR);
-                // `NAME+=(…)` appends.
-                match name
-                    .strip_suffix('+')
-                    .map(|name| (name, self.variables.get(name).cloned().unwrap_or_default()))
-                {
-                    Some((name, old)) => self.set(
-                        name,
-                        format!("{old}{SEPARATOR}{items}").trim_start_matches(SEPARATOR),
-                    ),
-                    None => self.set(name, &items),
-                }
-            }
+            Statement::Array { name, items } => self.assign_array(name, items),
             Statement::Group(steps) => self.block(steps),
             Statement::If { condition, then, otherwise } => {
                 self.block(condition);
@@ -135,43 +123,59 @@ impl Reader<'_> {
                     }
                 }
             }
-            Statement::Loop(steps) => match steps.split_first() {
-                // As in `echo … | while read topic`.
-                Some((Step { statement: Statement::Command(words), .. }, body))
-                    if step.link == Link::Pipe
-                        && !input.contains(UNKNOWN)
-                        && words.iter().any(|word| word == "read") =>
-                {
-                    for line in input.lines() {
-                        self.command(words, line);
-                        self.status = Some(true);
-                        if !self.round(body) {
-                            break;
-                        }
-                    }
-                }
-                // In the second round, whatever the first one changed is unknown.
-                Some(_) | None => {
-                    for _ in 0..2 {
-                        self.perhaps(&mut |reader| reader.block(steps));
-                    }
-                }
-            },
+            Statement::Loop(steps) => self.while_loop(steps, input),
             Statement::Function(name, body) => {
                 self.functions.retain(|(known, _)| known != name);
                 self.functions.push((name.clone(), Rc::clone(body)));
             }
-            Statement::Opaque(text) => {
-                if self.spend(text.len()) {
-                    for (name, _) in text.split(' ').filter_map(assignment) {
-                        self.set(name, UNKNOWN);
-                    }
-                    self.script.skipped.push(text.clone());
-                }
-            }
+            Statement::Opaque(text) => self.skip_opaque(text),
         }
         self.output = UNKNOWN.to_owned();
         self.status = None;
+    }
+
+    /// Reads `NAME=(…)`, or `NAME+=(…)`, which appends.
+    fn assign_array(&mut self, name: &str, items: &[String]) {
+        let items = self.fields(items).join(SEPARATOR);
+        let Some(name) = name.strip_suffix('+') else {
+            self.set(name, &items);
+            return;
+        };
+        let old = self.variables.get(name).cloned().unwrap_or_default();
+        self.set(name, format!("{old}{SEPARATOR}{items}").trim_start_matches(SEPARATOR));
+    }
+
+    /// Reads a loop whose `steps` are its condition and its body.
+    fn while_loop(&mut self, steps: &[Step], input: &str) {
+        // As in `echo … | while read topic`.
+        if let Some((Step { statement: Statement::Command(words), .. }, body)) = steps.split_first()
+            && !input.contains(UNKNOWN)
+            && words.iter().any(|word| word == "read")
+        {
+            for line in input.lines() {
+                self.command(words, line);
+                self.status = Some(true);
+                if !self.round(body) {
+                    break;
+                }
+            }
+            return;
+        }
+        // In the second round, whatever the first one changed is unknown.
+        for _ in 0..2 {
+            self.perhaps(&mut |reader| reader.block(steps));
+        }
+    }
+
+    /// Records text that is not interpreted. The variables that it may assign become unknown.
+    fn skip_opaque(&mut self, text: &str) {
+        if !self.spend(text.len()) {
+            return;
+        }
+        for (name, _) in text.split(' ').filter_map(assignment) {
+            self.set(name, UNKNOWN);
+        }
+        self.script.skipped.push(text.to_owned());
     }
 
     /// Reads the body of a loop once, and returns whether the loop goes on.

@@ -128,6 +128,7 @@ impl Reader<'_> {
         }
     }
 
+    /// Returns the value of `NAME[INDEX]MODIFIER`, the inside of `${…}`, if it is known.
     fn parameter(&mut self, text: &str) -> Option<String> {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let (name, modifier) = text.split_at_checked(name_len(text).max(digits).max(1))?;
@@ -169,25 +170,36 @@ impl Reader<'_> {
                 items.split(SEPARATOR).skip(skipped).collect::<Vec<_>>().join(SEPARATOR)
             });
         }
+        self.apply_modifier(name, value, modifier)
+    }
 
+    /// Applies an operator with its operand, such as `:-default`, to the value of the variable
+    /// `name`.
+    fn apply_modifier(
+        &mut self,
+        name: &str,
+        value: Option<String>,
+        modifier: &str,
+    ) -> Option<String> {
+        // An operator comes before those that are a prefix of it.
         let operators = [":-", ":=", ":+", ":?", "-", "?", "%%", "%", "##", "#", "//"];
         let (operator, operand) = operators
             .into_iter()
             .find_map(|operator| Some((operator, modifier.strip_prefix(operator)?)))?;
         let operand = self.word(operand);
-        let set = value.clone().filter(|value| !value.is_empty());
-        if set.iter().any(|value| value.contains(UNKNOWN)) {
+        let non_empty = value.clone().filter(|value| !value.is_empty());
+        if non_empty.iter().any(|value| value.contains(UNKNOWN)) {
             return None;
         }
         match operator {
-            ":-" => set.or(Some(operand)),
+            ":-" => non_empty.or(Some(operand)),
             ":=" => {
-                let value = set.unwrap_or(operand);
+                let value = non_empty.unwrap_or(operand);
                 self.set(name, &value);
                 Some(value)
             }
             "-" => value.or(Some(operand)),
-            ":+" => Some(set.map(|_| operand).unwrap_or_default()),
+            ":+" => Some(non_empty.map(|_| operand).unwrap_or_default()),
             ":?" | "?" => value,
             _ => edit(&value?, operator, &operand),
         }
