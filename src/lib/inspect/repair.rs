@@ -47,13 +47,7 @@ struct ByteRange {
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     // A repair would turn the missing records into a gap, which recovery does not fill.
     partition.check_recovered()?;
-    if let Some(misnamed) = partition.segments.iter().find(|segment| !segment.has_broker_name()) {
-        let why = format!(
-            "invalid segment file name {}: expected a 20-digit base offset",
-            misnamed.path.display()
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
-    }
+    check_names(partition)?;
 
     let mut done = Vec::new();
     let mut indexes: Vec<PathBuf> = Vec::new();
@@ -74,19 +68,8 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         }
 
         changed.extend(Offset::new(segment.base));
-        for range in &bad {
-            let kept = damage_path(&segment.path, range.position);
-            let name = kept.file_name().unwrap_or_default().to_string_lossy();
-            let what =
-                format!("move {} bytes at position {} to {name}", range.bytes_len, range.position);
-            done.push(Repair { file: segment.path.clone(), what });
-        }
-
-        let segment_indexes: Vec<PathBuf> = ["index", "timeindex"]
-            .map(|kind| segment.path.with_extension(kind))
-            .into_iter()
-            .filter(|path| path.exists())
-            .collect();
+        done.extend(bad.iter().map(|range| moved(segment, range)));
+        let segment_indexes = existing_indexes(segment);
         if !dry {
             // Delete the indexes first. After an interruption, they must not describe a segment
             // whose batches have moved.
@@ -98,19 +81,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             rewrite(&segment.path, &good, &bad)?;
         }
         indexes.extend(segment_indexes);
-
-        // Edit the transaction index instead of rebuilding it, because it may have entries that the
-        // log no longer shows.
-        if Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
-            let file = segment.path.with_extension("txnindex");
-            if !dry {
-                replace_file(&file, &Aborted::index_without(segment, &unmarked)?)?;
-            }
-            done.push(Repair {
-                file,
-                what: "remove the transactions whose markers are lost".to_owned(),
-            });
-        }
+        remove_from_txn_index(segment, &unmarked, dry, &mut done)?;
     }
 
     if !dry && !changed.is_empty() {
@@ -123,6 +94,18 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         sync_folder(&partition.folder)?;
     }
     Ok(Repaired { done, left })
+}
+
+/// Fails if a segment has a file name that a broker would not write.
+fn check_names(partition: &Partition) -> io::Result<()> {
+    if let Some(misnamed) = partition.segments.iter().find(|segment| !segment.has_broker_name()) {
+        let why = format!(
+            "invalid segment file name {}: expected a 20-digit base offset",
+            misnamed.path.display()
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
+    Ok(())
 }
 
 /// Fails if an `unmarked` transaction has records in segments that were not selected.
@@ -167,6 +150,31 @@ fn good_and_bad_ranges(
         Piece::Room { .. } => {}
     })?;
     Ok((good, bad))
+}
+
+/// Returns the paths of a segment's offset and time indexes, as far as they exist.
+fn existing_indexes(segment: &Segment) -> Vec<PathBuf> {
+    let paths = ["index", "timeindex"].map(|kind| segment.path.with_extension(kind));
+    paths.into_iter().filter(|path| path.exists()).collect()
+}
+
+/// Removes the `unmarked` transactions from a segment's transaction index. The index is edited
+/// instead of rebuilt, because it may have entries that the log no longer shows.
+fn remove_from_txn_index(
+    segment: &Segment,
+    unmarked: &[Aborted],
+    dry: bool,
+    done: &mut Vec<Repair>,
+) -> io::Result<()> {
+    if !Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
+        return Ok(());
+    }
+    let file = segment.path.with_extension("txnindex");
+    if !dry {
+        replace_file(&file, &Aborted::index_without(segment, unmarked)?)?;
+    }
+    done.push(Repair { file, what: "remove the transactions whose markers are lost".to_owned() });
+    Ok(())
 }
 
 /// Verifies the partition, and deletes `indexes` and each invalid file that the broker rebuilds.
@@ -231,6 +239,13 @@ pub fn repair_data_folder(data: &Path, dry: bool) -> io::Result<Repaired> {
         what: "delete (the broker writes it again)".to_owned(),
     });
     Ok(Repaired { done: done.collect(), left })
+}
+
+fn moved(segment: &Segment, range: &ByteRange) -> Repair {
+    let kept = damage_path(&segment.path, range.position);
+    let name = kept.file_name().unwrap_or_default().to_string_lossy();
+    let what = format!("move {} bytes at position {} to {name}", range.bytes_len, range.position);
+    Repair { file: segment.path.clone(), what }
 }
 
 fn accepted(damage: &DamageReport) -> Repair {

@@ -150,32 +150,7 @@ impl Log {
     ) -> Result<Appended, AppendError> {
         self.finish_truncation(now)?;
         let marker = marker_of(&batch.header, &batch.bytes);
-        let origin =
-            if batch.header.base_sequence < 0 { Origin::Coordinator } else { Origin::Client };
-        if let Some(at) = self.producers.ended_with_sequence(&batch.header)
-            && self.may_be_aborted(&batch.header, at)
-        {
-            return Err(AppendError::SequenceAborted {
-                producer_id: batch.header.producer_id,
-                sequence: batch.header.base_sequence,
-            });
-        }
-
-        let verdict =
-            match self.producers.check(&batch.header, marker, origin, self.txn_evidence(batch)) {
-                Err(AppendError::OutOfOrderSequence { .. })
-                    if self.config.topic.compact
-                        && self.producers.may_have_compacted_gap(
-                            &batch.header,
-                            now,
-                            self.config.producer_expiry_ms,
-                        ) =>
-                {
-                    Verdict::Append
-                }
-                checked => checked?,
-            };
-        match verdict {
+        match self.check_producer(batch, marker, now)? {
             Verdict::Duplicate(known) => {
                 // Report the timestamp of the original append.
                 let append_time = batch.append_time.map(|_| WallMs(known.timestamp));
@@ -201,6 +176,35 @@ impl Log {
         self.release_files_if_scarce(self.end);
         let last = first + RecordCount::new(i64::from(header.last_offset_delta));
         Ok(Appended { first, last, append_time: batch.append_time, duplicate: false })
+    }
+
+    /// Checks a batch against the epoch, sequence and transaction of its producer.
+    fn check_producer(
+        &self,
+        batch: &ValidBatch,
+        marker: Option<Marker>,
+        now: WallMs,
+    ) -> Result<Verdict, AppendError> {
+        let header = &batch.header;
+        if let Some(at) = self.producers.ended_with_sequence(header)
+            && self.may_be_aborted(header, at)
+        {
+            return Err(AppendError::SequenceAborted {
+                producer_id: header.producer_id,
+                sequence: header.base_sequence,
+            });
+        }
+
+        let origin = if header.base_sequence < 0 { Origin::Coordinator } else { Origin::Client };
+        let checked = self.producers.check(header, marker, origin, self.txn_evidence(batch));
+        // Compaction may have removed the batches that would fill the gap in the sequence.
+        if matches!(checked, Err(AppendError::OutOfOrderSequence { .. }))
+            && self.config.topic.compact
+            && self.producers.may_have_compacted_gap(header, now, self.config.producer_expiry_ms)
+        {
+            return Ok(Verdict::Append);
+        }
+        checked
     }
 
     /// Returns whether the batch's producer is known, and the batch is either its next one or a

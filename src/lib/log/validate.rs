@@ -198,34 +198,27 @@ pub fn validate_within(
     check_header(&header)?;
 
     let source = source_codec(&header, rules)?;
-    let decompressed = match source {
-        Compression::None => batch.unpack(limits::FRAME_BYTES_MAX),
-        _ if work_bytes_max == 0 => return Ok(None),
-        _ => batch.unpack(limits::FRAME_BYTES_MAX.min(work_bytes_max)),
+    let Some(decompressed) = decompress_within(&batch, source, work_bytes_max)? else {
+        return Ok(None);
     };
-    let decompressed = match decompressed {
-        Err(RecordError::TooLarge { .. }) if work_bytes_max < limits::FRAME_BYTES_MAX => {
-            return Ok(None);
-        }
-        decompressed => decompressed.map_err(InvalidBatch::Malformed)?,
+    let summary = match skim_records(&decompressed, rules, now) {
+        Some(summary) => summary,
+        None => check_records(&decompressed, rules, now)?,
     };
-    let summary = skim_records(&decompressed, rules, now)
-        .map_or_else(|| check_records(&decompressed, rules, now), Ok)?;
 
     let target = rules.compression.filter(|(codec, _)| *codec != source);
     let append_time = (rules.timestamp_type == TimestampType::LogAppendTime).then_some(now);
     let max_timestamp = append_time.map_or(summary.max_timestamp, |now| now.0);
     let attributes = header.attributes.with_timestamp_type(rules.timestamp_type);
 
-    let rebuilt = match target.or((!summary.dense).then_some((source, None))) {
-        Some((codec, _))
-            if compression_work(codec, decompressed.bytes().len()) > work_bytes_max =>
-        {
+    let (codec, level) = target.unwrap_or((source, None));
+    let mut rebuilt = None;
+    if target.is_some() || !summary.dense {
+        if compression_work(codec, decompressed.bytes().len()) > work_bytes_max {
             return Ok(None);
         }
-        Some((codec, level)) => Some(rebuild(&decompressed, codec, level)?),
-        None => None,
-    };
+        rebuilt = Some(rebuild(&decompressed, codec, level)?);
+    }
     let changed = rebuilt.is_some()
         || max_timestamp != header.max_timestamp
         || attributes != header.attributes;
@@ -246,7 +239,6 @@ pub fn validate_within(
             copy
         }
     };
-    let codec = target.map_or(source, |(codec, _)| codec);
     let mut stored = BatchMut::new(&mut bytes).map_err(InvalidBatch::Corrupt)?;
     stored.set_attributes(attributes.with_compression(codec));
     stored.set_max_timestamp(max_timestamp);
@@ -254,6 +246,24 @@ pub fn validate_within(
     check_size(bytes.len(), rules)?;
     let header = BatchHeader::read(&bytes).map_err(InvalidBatch::Corrupt)?;
     Ok(Some(ValidBatch { bytes: bytes.into(), header, append_time, proof: TxnProof::OpenHere }))
+}
+
+/// Decompresses a batch. Returns `None` if it is compressed and expands beyond `work_bytes_max`.
+fn decompress_within<'a>(
+    batch: &BatchView<'a>,
+    codec: Compression,
+    work_bytes_max: usize,
+) -> Result<Option<DecompressedBatch<'a>>, InvalidBatch> {
+    let bytes_max = match codec {
+        Compression::None => limits::FRAME_BYTES_MAX,
+        _ if work_bytes_max == 0 => return Ok(None),
+        _ => limits::FRAME_BYTES_MAX.min(work_bytes_max),
+    };
+    match batch.unpack(bytes_max) {
+        Ok(decompressed) => Ok(Some(decompressed)),
+        Err(RecordError::TooLarge { .. }) if work_bytes_max < limits::FRAME_BYTES_MAX => Ok(None),
+        Err(error) => Err(InvalidBatch::Malformed(error)),
+    }
 }
 
 /// Returns the cost of compressing `bytes_len` bytes, in equivalent decompressed bytes.

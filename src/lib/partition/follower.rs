@@ -97,45 +97,13 @@ impl<O: Observer> Driver<O> {
         tick: Tick,
         now: WallMs,
     ) -> Result<(FetcherAction, AppendJobs), CopyError> {
-        let log = self.log.as_mut().ok_or(CopyError::Gone)?;
+        let log = self.log.as_ref().ok_or(CopyError::Gone)?;
         let high_watermark = self.replica.high_watermark();
         let start = log.start();
         let end = log.end();
-        let has_open = log.first_unstable(end).is_some();
-        let local = FollowerLog {
-            start,
-            last_epoch: log.latest_epoch(),
-            has_open,
-            compaction_reach: log.compaction_reach(high_watermark),
-        };
-
-        let mut action =
-            self.replica.handle_fetch_response(request, local, summarize(response, log));
-        if let (FollowerAction::Append, LeaderFetchResult::Records { batches, .. }) =
-            (action, response)
-            && let Some(leader) = compaction.or_else(|| {
-                log.config().topic.compact.then(|| LeaderCompaction::from_gaps(end, batches))
-            })
-        {
-            action = self.check_removal_offset(request.leader_epoch, leader)?;
-        }
-
-        match (action, response) {
-            (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => {
-                self.copy_committed_tail(request.leader_epoch, from)
-            }
-            // The logs diverge somewhere above the high watermark.
-            (FollowerAction::StartAt(_), LeaderFetchResult::Diverging { .. }) => {
-                self.copy_committed_tail(request.leader_epoch, high_watermark)
-            }
-            (
-                FollowerAction::StartAt(_)
-                | FollowerAction::Nothing
-                | FollowerAction::Append
-                | FollowerAction::AskRange
-                | FollowerAction::Rest,
-                _,
-            ) => (),
+        let action = self.choose_action(request, response, compaction)?;
+        if let Some(from) = diverges_from(action, response, high_watermark) {
+            self.copy_committed_tail(request.leader_epoch, from);
         }
 
         let log = self.log.as_mut().ok_or(CopyError::Gone)?;
@@ -187,6 +155,37 @@ impl<O: Observer> Driver<O> {
         } else {
             self.continue_fetching(start)
         })
+    }
+
+    /// Decides what to do with a response. Records are appended only if the leader's compaction
+    /// allows it.
+    fn choose_action(
+        &mut self,
+        request: &FollowerFetch,
+        response: LeaderFetchResult<'_>,
+        compaction: Option<LeaderCompaction>,
+    ) -> Result<FollowerAction, CopyError> {
+        let log = self.log.as_ref().ok_or(CopyError::Gone)?;
+        let end = log.end();
+        let local = FollowerLog {
+            start: log.start(),
+            last_epoch: log.latest_epoch(),
+            has_open: log.first_unstable(end).is_some(),
+            compaction_reach: log.compaction_reach(self.replica.high_watermark()),
+        };
+        let action = self.replica.handle_fetch_response(request, local, summarize(response, log));
+        let (FollowerAction::Append, LeaderFetchResult::Records { batches, .. }) =
+            (action, response)
+        else {
+            return Ok(action);
+        };
+
+        let leader = match compaction {
+            Some(leader) => leader,
+            None if log.config().topic.compact => LeaderCompaction::from_gaps(end, batches),
+            None => return Ok(action),
+        };
+        self.check_removal_offset(request.leader_epoch, leader)
     }
 
     /// Keeps a copy of the records from offset `from` on, unless they are only the uncommitted tail
@@ -285,6 +284,27 @@ impl<O: Observer> Driver<O> {
         } else {
             FetcherAction::AskOn
         }
+    }
+}
+
+/// Returns the offset from which `action` removes records that the leader may not have.
+fn diverges_from(
+    action: FollowerAction,
+    response: LeaderFetchResult<'_>,
+    high_watermark: Offset,
+) -> Option<Offset> {
+    match (action, response) {
+        (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => Some(from),
+        // The logs diverge somewhere above the high watermark.
+        (FollowerAction::StartAt(_), LeaderFetchResult::Diverging { .. }) => Some(high_watermark),
+        (
+            FollowerAction::StartAt(_)
+            | FollowerAction::Nothing
+            | FollowerAction::Append
+            | FollowerAction::AskRange
+            | FollowerAction::Rest,
+            _,
+        ) => None,
     }
 }
 

@@ -163,19 +163,7 @@ impl<O: Observer> Driver<O> {
     }
 
     fn fetch_batches(&mut self, params: &ReadParams) -> Result<FetchResult, PartitionReadError> {
-        match params.by {
-            Reader::Consumer => {
-                self.replica.check_readable(None, params.any_replica, params.epoch)?;
-            }
-            Reader::Claims(id) => {
-                self.replica.check_readable(Some(id), params.any_replica, params.epoch)?;
-            }
-            Reader::Replica(by) => {
-                self.replica.check_follower(by.id, by.broker_epoch)?;
-                self.replica.check_leader(params.epoch)?;
-            }
-        }
-
+        self.check_reader(params)?;
         let log = self.readable_log()?;
         let start = log.start();
         let end = log.end();
@@ -190,22 +178,10 @@ impl<O: Observer> Driver<O> {
             return Ok(self.empty_result(log, Some(diverging)));
         }
 
-        if let Reader::Replica(FetchingFollower {
-            id: by,
-            broker_epoch,
-            log_start,
-            look: ReadPhase::First { at },
-        }) = params.by
-            && from >= start
-        {
-            #[cfg(test)]
-            let from = super::planted::follower_progress(from, self.replica.high_watermark(), end);
-            // Before the read, so that the response carries the high watermark that this fetch may
-            // advance.
-            self.step(at, Event::Fetched { by, broker_epoch, start: log_start, end: from });
-            if self.replica.is_waiting_to_join(by) {
-                self.observer.mark_changed_for_followers();
-            }
+        // Before the read, so that the response carries the high watermark that this fetch may
+        // advance.
+        if let Reader::Replica(follower) = params.by {
+            self.record_follower_progress(follower, from, start..end);
         }
 
         let log = self.readable_log()?;
@@ -241,6 +217,45 @@ impl<O: Observer> Driver<O> {
             });
         }
         Ok(result)
+    }
+
+    /// Fails unless this replica may serve the reader in the requested leader epoch.
+    fn check_reader(&self, params: &ReadParams) -> Result<(), ReplicaError> {
+        match params.by {
+            Reader::Consumer => {
+                self.replica.check_readable(None, params.any_replica, params.epoch)?;
+            }
+            Reader::Claims(id) => {
+                self.replica.check_readable(Some(id), params.any_replica, params.epoch)?;
+            }
+            Reader::Replica(by) => {
+                self.replica.check_follower(by.id, by.broker_epoch)?;
+                self.replica.check_leader(params.epoch)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that a follower has all records below `from`, if this is the first read of its
+    /// fetch. `log_offsets` is the range of the local log.
+    fn record_follower_progress(
+        &mut self,
+        follower: FetchingFollower,
+        from: Offset,
+        log_offsets: Range<Offset>,
+    ) {
+        let FetchingFollower { id: by, broker_epoch, log_start, look: phase } = follower;
+        let ReadPhase::First { at } = phase else { return };
+        if from < log_offsets.start {
+            return;
+        }
+        #[cfg(test)]
+        let from =
+            super::planted::follower_progress(from, self.replica.high_watermark(), log_offsets.end);
+        self.step(at, Event::Fetched { by, broker_epoch, start: log_start, end: from });
+        if self.replica.is_waiting_to_join(by) {
+            self.observer.mark_changed_for_followers();
+        }
     }
 
     /// Returns the committed batches that contain the requested offsets, on the leader. Offsets

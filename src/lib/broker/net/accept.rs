@@ -151,20 +151,9 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
         }
     }
 
-    let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
-    let descriptor_limit = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
-    let descriptor_limit = usize::try_from(descriptor_limit).unwrap_or(usize::MAX);
+    let descriptor_limit = client_descriptors_max();
     loop {
-        loop {
-            let limit = node.settings().connections_max.min(descriptor_limit);
-            if connections.count() < limit {
-                break;
-            }
-            node.partitions.notices().log_once(&Notice::ConnectionLimit(limit));
-            // Use a timeout, because the limit may be raised during the wait.
-            let _ = tokio::time::timeout(ACCEPT_BACKOFF, connections.ended.notified()).await;
-        }
-
+        wait_until_below_limit(&node, &connections, descriptor_limit).await;
         let next = host::select! {
             next = accept_next(&mut listeners) => Some(next),
             () = node.quorum.cut_off_comes_to(true) => None,
@@ -196,20 +185,30 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
                 continue;
             }
         };
-        for (socket, address, role) in closed {
-            // Waiting for an optional socket's port would keep the other sockets from being served.
-            if !role.is_optional {
-                listen_again(&node, &socket, address).await;
-            } else if let Err(error) = os::socket::listen_again(&socket, address) {
-                tracing::warn!(
-                    target: "klog::broker",
-                    "cannot listen on {address} again ({error}); the listener serves its other addresses"
-                );
-                continue;
-            }
-            let Ok(again) = TcpListener::from_std(socket) else { return };
-            listeners.push_back((again, role));
+        let reopened = reopen(&node, closed, &mut listeners).await;
+        if reopened.is_err() {
+            return;
         }
+    }
+}
+
+/// Returns how many of the process's file descriptors client connections may use.
+fn client_descriptors_max() -> usize {
+    let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
+    let (numerator, denominator) = DESCRIPTORS_FOR_CLIENTS;
+    usize::try_from(descriptors / denominator * numerator).unwrap_or(usize::MAX)
+}
+
+/// Waits until `max.connections` and `descriptor_limit` allow another connection.
+async fn wait_until_below_limit(node: &Node, connections: &Connections, descriptor_limit: usize) {
+    loop {
+        let limit = node.settings().connections_max.min(descriptor_limit);
+        if connections.count() < limit {
+            return;
+        }
+        node.partitions.notices().log_once(&Notice::ConnectionLimit(limit));
+        // Use a timeout, because the limit may be raised during the wait.
+        let _ = tokio::time::timeout(ACCEPT_BACKOFF, connections.ended.notified()).await;
     }
 }
 
@@ -269,6 +268,30 @@ fn deregister_last(
         closed.push((socket, address, role));
     }
     Ok(closed)
+}
+
+/// Makes the sockets from [`deregister_last`] listen again, and returns them to `listeners`.
+async fn reopen(
+    node: &Node,
+    closed: Vec<(StoppedListener, SocketAddr, SocketRole)>,
+    listeners: &mut Listeners,
+) -> io::Result<()> {
+    for (socket, address, role) in closed {
+        // Waiting for an optional socket's port would keep the other sockets from being served.
+        if !role.is_optional {
+            listen_again(node, &socket, address).await;
+        } else if let Err(error) = os::socket::listen_again(&socket, address) {
+            tracing::warn!(
+                target: "klog::broker",
+                "cannot listen on {address} again ({error}); the listener serves its other \
+                 addresses"
+            );
+            continue;
+        }
+        let socket = TcpListener::from_std(socket)?;
+        listeners.push_back((socket, role));
+    }
+    Ok(())
 }
 
 /// Makes a socket listen again at its address.

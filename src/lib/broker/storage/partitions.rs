@@ -182,6 +182,26 @@ impl ReconcileTarget<'_> {
 }
 
 impl Reconciled {
+    /// Stores the config layers if they are new or have changed, and returns whether it did.
+    fn update_layers(&mut self, layers: &Layers<'_>) -> bool {
+        let has_changed = self.node.is_none()
+            || self.layers.0 != *layers.node
+            || self.layers.1 != *layers.cluster;
+        if has_changed {
+            self.fixed = layers.fixed.clone();
+            self.layers = (layers.node.clone(), layers.cluster.clone());
+        }
+        has_changed
+    }
+
+    /// Returns the topics that `image` no longer has. All its topics must have been added already.
+    fn deleted_in(&self, image: &ClusterImage) -> Vec<TopicId> {
+        if self.topics.len() == image.topics().len() {
+            return Vec::new();
+        }
+        self.topics.keys().copied().filter(|id| image.topic_by_id(*id).is_none()).collect()
+    }
+
     /// Computes the log config of a topic from the reconciled broker configs.
     fn log_config(&self, topic: &controller::Topic) -> Arc<LogConfig> {
         let node = &self.layers.0;
@@ -552,14 +572,7 @@ impl Partitions {
         let brokers_changed = reconciled.active != active;
         let mut retriable = self.retriable(target.image);
         reconciled.active = active;
-        let config_changed = reconciled.node.is_none()
-            || reconciled.layers.0 != *target.layers.node
-            || reconciled.layers.1 != *target.layers.cluster;
-        if config_changed {
-            reconciled.fixed = target.layers.fixed.clone();
-            reconciled.layers = (target.layers.node.clone(), target.layers.cluster.clone());
-        }
-
+        let config_changed = reconciled.update_layers(&target.layers);
         let node = match reconciled.node.take() {
             Some(node) if !config_changed => node,
             Some(_) | None => BrokerConfig::read(&target.layers),
@@ -576,25 +589,21 @@ impl Partitions {
                 continue;
             }
 
-            let same = |i: usize, partition: &Arc<controller::Partition>| {
-                !brokers_changed
-                    && !retried.contains(&i)
-                    && before
-                        .and_then(|before| before.partitions.get(i))
-                        .is_some_and(|before| Arc::ptr_eq(before, partition))
-            };
-            let indexes = topic
-                .partitions
-                .iter()
-                .enumerate()
-                .filter(|(i, partition)| !same(*i, partition))
-                .map(|(i, _)| i)
-                .collect();
+            let mut indexes = Vec::new();
+            for (i, partition) in topic.partitions.iter().enumerate() {
+                let old = before.and_then(|before| before.partitions.get(i));
+                let is_same = old.is_some_and(|old| Arc::ptr_eq(old, partition));
+                if brokers_changed || retried.contains(&i) || !is_same {
+                    indexes.push(i);
+                }
+            }
 
-            let same_settings =
-                !config_changed && before.is_some_and(|before| before.settings == topic.settings);
-            let config = (!same_settings)
-                .then(|| target.log_config(&topic.settings, node.producer_expiry_ms));
+            let has_same_overrides = before.is_some_and(|before| before.settings == topic.settings);
+            let config = if config_changed || !has_same_overrides {
+                Some(target.log_config(&topic.settings, node.producer_expiry_ms))
+            } else {
+                None
+            };
             changed.push(TopicChange { topic, indexes, config });
         }
 
@@ -632,16 +641,7 @@ impl Partitions {
                 }
             }
 
-            let is_same = |a: &Option<Arc<Partition>>, b: &Option<Arc<Partition>>| match (a, b) {
-                (Some(a), Some(b)) => Arc::ptr_eq(a, b),
-                (None, None) => true,
-                (Some(_), None) | (None, Some(_)) => false,
-            };
-            let same = before.is_some_and(|before| {
-                before.partitions.len() == partitions.len()
-                    && before.partitions.iter().zip(&partitions).all(|(a, b)| is_same(a, b))
-            });
-            if !same {
+            if !before.is_some_and(|before| are_same_replicas(&before.partitions, &partitions)) {
                 entries.push(Arc::new(Topic {
                     name: topic.name.clone(),
                     id: topic.id,
@@ -650,13 +650,7 @@ impl Partitions {
             }
         }
 
-        let removed: Vec<TopicId> = if reconciled.topics.len() == target.image.topics().len() {
-            Vec::new()
-        } else {
-            let ids = reconciled.topics.keys().copied();
-            ids.filter(|id| target.image.topic_by_id(*id).is_none()).collect()
-        };
-
+        let removed = reconciled.deleted_in(target.image);
         if entries.is_empty() && removed.is_empty() {
             return unassigned;
         }
@@ -751,27 +745,7 @@ impl Partitions {
             }
             outcome
         };
-        let outcome = if workers <= 1 {
-            work()
-        } else {
-            std::thread::scope(|scope| {
-                let mut threads = Vec::new();
-                for _ in 1..workers {
-                    // If a thread cannot be started, the others do its share.
-                    if let Ok(thread) = std::thread::Builder::new().spawn_scoped(scope, work) {
-                        threads.push(thread);
-                    }
-                }
-                let mut outcome = work();
-                for thread in threads {
-                    match thread.join() {
-                        Ok(result) => outcome = outcome.and(result),
-                        Err(panic) => std::panic::resume_unwind(panic),
-                    }
-                }
-                outcome
-            })
-        };
+        let outcome = run_on_threads(workers, work);
         (opened.into_inner().unwrap_or_else(poisoned), outcome)
     }
 
@@ -783,50 +757,25 @@ impl Partitions {
         checkpointed: &CheckpointedOffsets,
     ) -> Result<Arc<Partition>, PartitionsError> {
         self.shared.watchdog.step();
-        let MissingReplica { topic, index, config, .. } = replica;
+        let config = &replica.config;
         let tp = replica.tp();
-        let index = *index;
         let assignment = assignment_of(replica.partition, &reconciled.active);
-        self.shared.dir.check_in_place()?;
-        let dir = self.shared.dir.partition(&tp);
-        if self.shared.dir.topic_id(&tp)?.is_some_and(|id| id != topic.id) {
-            self.rename_as_stray(&dir)?;
-        }
+        let log = self.open_log(replica, &tp, clock, checkpointed)?;
 
-        let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
-        let is_last = topic
-            .partition(index)
-            .is_some_and(|now| now.isr.iter().chain(&now.elr).all(|id| *id == self.shared.me));
-        let irreplaceable_to = if is_last { checkpointed.durable_end(&tp) } else { Offset::ZERO };
-        let opened = RecoveryParams {
-            shutdown: checkpointed.shutdown,
-            recovery_point: at(&checkpointed.recovery_points),
-            log_start: at(&checkpointed.starts),
-            irreplaceable_to,
-            is_replicated: topic.partition(index).is_some_and(|now| now.replicas.len() > 1),
-            committed: checkpointed.committed(&tp),
-        };
-        let log = Log::open(dir, tp.clone(), topic.id, Arc::clone(config), opened, clock.wall());
-        if let Err(LogError::Io { source, .. }) = &log {
-            self.shared.faults.count(&tp, source);
-        }
-
-        let mut log = log?;
-        log.set_cleaned_to(at(&checkpointed.cleaned));
-        self.attach_journal(&mut log, checkpointed.shutdown);
         let lag_ms_max = reconciled.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);
-        let rules = ReplicaConfig {
+        let replica_config = ReplicaConfig {
             min_in_sync: config.topic.min_insync_replicas,
             lag_ms_max,
             elects_uncleanly: config.topic.elects_uncleanly,
         };
-        let marks = LogOffsets {
+        let offsets = LogOffsets {
             start: log.start(),
-            high_watermark: at(&checkpointed.high_watermarks),
+            high_watermark: offset_or_zero(&checkpointed.high_watermarks, &tp),
             end: log.end(),
             synced_end: log.synced_limit(),
         };
-        let replica = Replica::new(self.shared.me, clock.tick(), assignment, rules, marks);
+        let replica =
+            Replica::new(self.shared.me, clock.tick(), assignment, replica_config, offsets);
         let proposals = Arc::clone(&self.shared.replication.proposals);
         let Shared { rolled, faults, activity, syncs, .. } = &*self.shared;
         Ok(Partition::new(
@@ -838,6 +787,44 @@ impl Partitions {
             Arc::clone(activity),
             Arc::clone(syncs),
         ))
+    }
+
+    /// Opens and recovers the log of a replica. A directory of another topic id becomes a stray.
+    fn open_log(
+        &self,
+        replica: &MissingReplica<'_>,
+        tp: &TopicPartition,
+        clock: &dyn Clock,
+        checkpointed: &CheckpointedOffsets,
+    ) -> Result<Log, PartitionsError> {
+        let MissingReplica { topic, index, config, .. } = replica;
+        self.shared.dir.check_in_place()?;
+        let dir = self.shared.dir.partition(tp);
+        if self.shared.dir.topic_id(tp)?.is_some_and(|id| id != topic.id) {
+            self.rename_as_stray(&dir)?;
+        }
+
+        let is_last = topic
+            .partition(*index)
+            .is_some_and(|now| now.isr.iter().chain(&now.elr).all(|id| *id == self.shared.me));
+        let irreplaceable_to = if is_last { checkpointed.durable_end(tp) } else { Offset::ZERO };
+        let params = RecoveryParams {
+            shutdown: checkpointed.shutdown,
+            recovery_point: offset_or_zero(&checkpointed.recovery_points, tp),
+            log_start: offset_or_zero(&checkpointed.starts, tp),
+            irreplaceable_to,
+            is_replicated: topic.partition(*index).is_some_and(|now| now.replicas.len() > 1),
+            committed: checkpointed.committed(tp),
+        };
+        let log = Log::open(dir, tp.clone(), topic.id, Arc::clone(config), params, clock.wall());
+        if let Err(LogError::Io { source, .. }) = &log {
+            self.shared.faults.count(tp, source);
+        }
+
+        let mut log = log?;
+        log.set_cleaned_to(offset_or_zero(&checkpointed.cleaned, tp));
+        self.attach_journal(&mut log, checkpointed.shutdown);
+        Ok(log)
     }
 
     /// Writes all checkpoint files, so that the next start has less to recover. Blocks.
@@ -916,4 +903,45 @@ impl Partitions {
         }
         Ok(())
     }
+}
+
+fn offset_or_zero(offsets: &Offsets, tp: &TopicPartition) -> Offset {
+    offsets.get(tp).copied().unwrap_or(Offset::ZERO)
+}
+
+/// Returns whether both lists have the same open replicas at the same indexes.
+fn are_same_replicas(a: &[Option<Arc<Partition>>], b: &[Option<Arc<Partition>>]) -> bool {
+    a.len() == b.len()
+        && a.iter().zip(b).all(|pair| match pair {
+            (Some(a), Some(b)) => Arc::ptr_eq(a, b),
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        })
+}
+
+/// Runs `work` on up to `count` threads, including this one, and returns one of their errors.
+fn run_on_threads(
+    count: usize,
+    work: impl Fn() -> Result<(), PartitionsError> + Copy + Send,
+) -> Result<(), PartitionsError> {
+    if count <= 1 {
+        return work();
+    }
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for _ in 1..count {
+            // If a thread cannot be started, the others do its share.
+            if let Ok(thread) = std::thread::Builder::new().spawn_scoped(scope, work) {
+                threads.push(thread);
+            }
+        }
+        let mut outcome = work();
+        for thread in threads {
+            match thread.join() {
+                Ok(result) => outcome = outcome.and(result),
+                Err(panic) => std::panic::resume_unwind(panic),
+            }
+        }
+        outcome
+    })
 }

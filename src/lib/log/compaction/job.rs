@@ -80,6 +80,39 @@ struct SourceSegment {
     created_at: WallMs,
 }
 
+/// The segments that may be compacted now, and how much they need it.
+struct CleanableSegments {
+    sources: Vec<SourceSegment>,
+    /// The first offset after `sources`.
+    end: Offset,
+    /// The size of the sources that are not fully compacted yet.
+    dirty_bytes: u64,
+    /// Whether a dirty source is older than `max.compaction.lag.ms`.
+    is_overdue: bool,
+}
+
+impl CleanableSegments {
+    /// Returns whether a compaction should run. Without a `dirty_ratio`, clean segments count too.
+    fn is_due(&self, dirty_ratio: Option<f64>) -> bool {
+        if self.sources.is_empty() {
+            return false;
+        }
+        let Some(ratio) = dirty_ratio else { return true };
+        let all_bytes: u64 = self.sources.iter().map(|source| source.bytes_len).sum();
+        let exceeds_ratio = self.dirty_bytes as f64 > ratio * (all_bytes as f64);
+        self.dirty_bytes > 0 && (exceeds_ratio || self.is_overdue)
+    }
+}
+
+/// An output segment while it is written.
+struct PendingSegment {
+    segment: Segment,
+    /// The batches that are not written yet.
+    buffer: Vec<u8>,
+    /// Whether compaction has changed or removed any batch.
+    is_changed: bool,
+}
+
 /// One output segment of a [`CompactJob`] and the segments that it replaces. Pass it to
 /// [`Log::compacted`].
 #[derive(Debug)]
@@ -225,37 +258,20 @@ impl CompactJob {
         // Not `create_dir_all`, which would recreate the partition directory of a deleted topic.
         std::fs::create_dir(work)?;
 
-        let mut segment = Segment::empty(first.0.base, first.0.created_at);
-        let mut is_changed = false;
-        let mut out = Vec::new();
+        let segment = Segment::empty(first.0.base, first.0.created_at);
+        let mut pending = PendingSegment { segment, buffer: Vec::new(), is_changed: false };
         let mut taken = Vec::new();
         let mut files = Vec::new();
         let mut next = Some(first);
         while let Some((source, file)) = next {
-            for_each_batch(&source, &file, |batch| {
-                let before = out.len();
-                if batch.header().base_offset < self.end.get() {
-                    cleaner.clean(batch, &mut out).map_err(io::Error::other)?;
-                } else {
-                    out.extend_from_slice(batch.bytes());
-                }
-                is_changed |= out.get(before..) != Some(batch.bytes());
-                if out.len() >= WRITE_BUFFER_BYTES {
-                    self.write_batches(&mut segment, &mut out, work)?;
-                }
-                Ok(())
-            })?;
-            self.write_batches(&mut segment, &mut out, work)?;
+            self.clean_source(&source, &file, cleaner, &mut pending, work)?;
             taken.push(source);
             files.push(file);
 
-            let fits = |next: &&SourceSegment| {
-                let offsets_fit = (next.end - segment.base).get() <= i64::from(i32::MAX);
-                let bytes_fit =
-                    segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into();
-                offsets_fit && bytes_fit && may_open_another(files.len())
-            };
-            let Some(following) = sources.peek().filter(fits) else { break };
+            let Some(following) = sources.peek() else { break };
+            if !self.fits_into(&pending.segment, following) || !may_open_another(files.len()) {
+                break;
+            }
             let path = FileKind::Log.path(&self.dir, following.base);
             // A source that cannot be opened is retried as the first source of the next output
             // segment.
@@ -263,6 +279,7 @@ impl CompactJob {
             next = sources.next().map(|source| (source, file));
         }
 
+        let PendingSegment { mut segment, mut is_changed, .. } = pending;
         let bare_markers = cleaner.take_bare_markers();
         self.copy_aborted(&mut segment, &taken, &bare_markers, work);
         is_changed |= taken.len() > 1
@@ -281,6 +298,41 @@ impl CompactJob {
             config: Arc::clone(&self.config),
             truncations_count: self.truncations_count,
         })
+    }
+
+    /// Writes the surviving records of one source to the new segment.
+    fn clean_source(
+        &self,
+        source: &SourceSegment,
+        file: &LogFile,
+        cleaner: &mut Cleaner<'_>,
+        pending: &mut PendingSegment,
+        work: &Path,
+    ) -> io::Result<()> {
+        let PendingSegment { segment, buffer, is_changed } = pending;
+        for_each_batch(source, file, |batch| {
+            let before = buffer.len();
+            if batch.header().base_offset < self.end.get() {
+                cleaner.clean(batch, buffer).map_err(io::Error::other)?;
+            } else {
+                // The key map does not cover this batch.
+                buffer.extend_from_slice(batch.bytes());
+            }
+            *is_changed |= buffer.get(before..) != Some(batch.bytes());
+            if buffer.len() >= WRITE_BUFFER_BYTES {
+                self.write_batches(segment, buffer, work)?;
+            }
+            Ok(())
+        })?;
+        self.write_batches(segment, buffer, work)
+    }
+
+    /// Returns whether the new segment can take `source`, even if all its records survive.
+    fn fits_into(&self, segment: &Segment, source: &SourceSegment) -> bool {
+        let offsets_fit = (source.end - segment.base).get() <= i64::from(i32::MAX);
+        let bytes_fit =
+            segment.bytes_len + source.bytes_len <= self.config.topic.segment_bytes.into();
+        offsets_fit && bytes_fit
     }
 
     /// Appends `batches` to the new segment and clears the buffer.
@@ -573,52 +625,17 @@ impl Log {
         now: WallMs,
         cleanable_end: Offset,
     ) -> Result<Option<CompactJob>, LogError> {
-        let topic = &self.config.topic;
-        if !topic.compact || self.is_poisoned() || self.needs_repair() {
+        if !self.config.topic.compact || self.is_poisoned() || self.needs_repair() {
             return Ok(None);
         }
 
         let clean_to = if self.cleaned_to < self.start { self.start } else { self.cleaned_to };
-        let first = self.segment_of(self.start);
         let failed = |source| LogError::Io { path: self.dir.to_path_buf(), source };
-        let mut sources = Vec::new();
-        let mut end = clean_to;
-        let mut dirty = 0u64;
-        let mut is_overdue = false;
-        for (segment, next) in self.segments.iter().zip(self.segments.iter().skip(1)).skip(first) {
-            let newest = segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?;
-            let age = now.0.saturating_sub(newest);
-            // A producer's clock may be ahead of the broker's.
-            let is_young = age.max(0) < topic.min_compaction_lag_ms;
-            if next.base > cleanable_end || (next.base > clean_to && is_young) {
-                break;
-            }
-            if next.base > clean_to {
-                dirty += segment.bytes_len;
-                if !is_overdue && let Some(lag_max) = topic.max_compaction_lag_ms {
-                    let oldest = segment.oldest_time(&self.dir).map_err(failed)?;
-                    let since = segment.held_since.map_or(oldest, |since| since.0.min(oldest));
-                    is_overdue = now.0.saturating_sub(since) > lag_max;
-                }
-            }
-            end = next.base;
-            sources.push(SourceSegment {
-                base: segment.base,
-                end,
-                bytes_len: segment.bytes_len,
-                aborted_count: segment.aborted.count(),
-                digest: segment.health.digest,
-                reaches_end: self.integrity.dense_from.is_some_and(|from| segment.base >= from),
-                created_at: segment.created_at,
-            });
-        }
-
-        let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
-        let is_due = dirty_ratio
-            .is_none_or(|ratio| dirty > 0 && (dirty as f64 > ratio * (all as f64) || is_overdue));
-        if sources.is_empty() || !is_due {
+        let cleanable = self.cleanable_segments(now, clean_to, cleanable_end).map_err(failed)?;
+        if !cleanable.is_due(dirty_ratio) {
             return Ok(None);
         }
+        let CleanableSegments { sources, end, .. } = cleanable;
 
         // The whole first segment is compacted, including records below the log start offset.
         let aborted = self
@@ -649,6 +666,50 @@ impl Log {
             keys_max: usize::MAX,
             missed: None,
         }))
+    }
+
+    /// Selects the closed segments up to the first one that reaches beyond `cleanable_end`, or is
+    /// dirty and younger than `min.compaction.lag.ms`.
+    fn cleanable_segments(
+        &self,
+        now: WallMs,
+        clean_to: Offset,
+        cleanable_end: Offset,
+    ) -> io::Result<CleanableSegments> {
+        let topic = &self.config.topic;
+        let first = self.segment_of(self.start);
+        let mut sources = Vec::new();
+        let mut end = clean_to;
+        let mut dirty_bytes = 0u64;
+        let mut is_overdue = false;
+        for (segment, next) in self.segments.iter().zip(self.segments.iter().skip(1)).skip(first) {
+            let newest = segment.newest_time(self.file_lag_ms, &self.dir)?;
+            let age = now.0.saturating_sub(newest);
+            // A producer's clock may be ahead of the broker's.
+            let is_young = age.max(0) < topic.min_compaction_lag_ms;
+            if next.base > cleanable_end || (next.base > clean_to && is_young) {
+                break;
+            }
+            if next.base > clean_to {
+                dirty_bytes += segment.bytes_len;
+                if !is_overdue && let Some(lag_max) = topic.max_compaction_lag_ms {
+                    let oldest = segment.oldest_time(&self.dir)?;
+                    let since = segment.held_since.map_or(oldest, |since| since.0.min(oldest));
+                    is_overdue = now.0.saturating_sub(since) > lag_max;
+                }
+            }
+            end = next.base;
+            sources.push(SourceSegment {
+                base: segment.base,
+                end,
+                bytes_len: segment.bytes_len,
+                aborted_count: segment.aborted.count(),
+                digest: segment.health.digest,
+                reaches_end: self.integrity.dense_from.is_some_and(|from| segment.base >= from),
+                created_at: segment.created_at,
+            });
+        }
+        Ok(CleanableSegments { sources, end, dirty_bytes, is_overdue })
     }
 
     /// Returns the rules for a compaction up to `end`.

@@ -11,6 +11,7 @@ use super::scrub::{ExpectedSegment, ScrubJob};
 use super::scrub_indexes::ExpectedIndexes;
 use crate::log::data_dir::checkpoint;
 use crate::log::data_dir::{last_shutdown, read_meta};
+use crate::log::epochs::Epochs;
 use crate::log::recovery::listing::files_of;
 use crate::log::recovery::open::{read_epochs, read_snapshot};
 use crate::log::segment::FileKind;
@@ -52,60 +53,36 @@ pub(crate) fn audit_data_folder(data: &Path) -> Vec<FolderError> {
 /// directory `data`.
 /// Fails on a file from a newer version.
 pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
-    let named = |file: PathBuf| {
-        move |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()))
-    };
-    let invalid =
-        |file: PathBuf, cause: &str| DamageReport { file, cause: cause.to_owned(), offsets: None };
     let list = |kind| files_of(kind, dir).map_err(io::Error::other);
 
-    let stored = StoredManifest::read(dir).map_err(named(MANIFEST.into()))?;
+    let stored =
+        StoredManifest::read(dir).map_err(|error| with_path(Path::new(MANIFEST), &error))?;
     let mut found = Vec::new();
     if matches!(stored, StoredManifest::Corrupt) {
-        found.push(invalid(dir.join(MANIFEST), "checksum mismatch"));
+        found.push(invalid_file(dir.join(MANIFEST), "checksum mismatch"));
     }
     for at in list(FileKind::Snapshot)? {
         let path = FileKind::Snapshot.path(dir, at);
-        if read_snapshot(dir, at).map_err(named(path.clone()))?.is_none() && path.exists() {
-            found.push(invalid(path, "checksum mismatch"));
+        let snapshot = read_snapshot(dir, at).map_err(|error| with_path(&path, &error))?;
+        if snapshot.is_none() && path.exists() {
+            found.push(invalid_file(path, "checksum mismatch"));
         }
     }
 
     let manifest = stored.valid();
-    let mut epochs = read_epochs(dir).map_err(io::Error::other)?.unwrap_or_default();
+    let epochs = read_epochs(dir).map_err(io::Error::other)?.unwrap_or_default();
     let mut bases = BTreeSet::from_iter(list(FileKind::Log)?);
     bases.extend(manifest.iter().flat_map(|manifest| manifest.segments.keys()));
     let gapless_from = list(FileKind::Gapless)?.into_iter().max();
-    let scrub_all = |manifest: Option<&Manifest>| -> io::Result<Vec<DamageReport>> {
-        let exists = |base: &Offset| {
-            FileKind::Log.path(dir, *base).exists()
-                || manifest.is_some_and(|it| it.segments.contains_key(base))
-        };
-        let bases: Vec<Offset> = bases.iter().copied().filter(exists).collect();
-        let mut reports = Vec::new();
-        for (i, base) in bases.iter().enumerate() {
-            let next = bases.get(i + 1).copied();
-            if let Some(report) = audit_segment(dir, *base, next, manifest, gapless_from)? {
-                reports.push(report);
-            }
-        }
-        Ok(reports)
-    };
 
-    if let Some(mut known) = manifest.clone() {
-        for epochs in [&mut epochs, &mut known.epochs] {
-            epochs.truncate(known.end);
-        }
-        // The checkpoint may have followed a newer log start than the manifest.
-        let start = epochs.iter().next().map_or(known.start, |(_, first)| first.max(known.start));
-        known.epochs.advance(start);
-        epochs.advance(start);
-        if epochs != known.epochs && epochs.latest().is_some() && !checkpoint::lack_checksums(data)
-        {
-            found.push(invalid(dir.join(LEADER_EPOCHS), "the epochs do not match the manifest"));
-        }
+    if let Some(manifest) = &manifest
+        && epochs_contradict(epochs, manifest)
+        && !checkpoint::lack_checksums(data)
+    {
+        found.push(invalid_file(dir.join(LEADER_EPOCHS), "the epochs do not match the manifest"));
     }
-    if found.is_empty() && scrub_all(manifest.as_ref())?.is_empty() {
+    if found.is_empty() && audit_segments(dir, &bases, manifest.as_ref(), gapless_from)?.is_empty()
+    {
         return Ok(found);
     }
 
@@ -123,9 +100,44 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
         let log_start = checkpointed(data, dir, Checkpoint::LogStart);
         binding = Some(manifest.binding_after(shutdown, recovery_point, log_start));
     }
-    let damage = scrub_all(binding.as_ref())?;
+    let damage = audit_segments(dir, &bases, binding.as_ref(), gapless_from)?;
     found.extend(damage);
     Ok(found)
+}
+
+/// Returns whether the epoch checkpoint has entries, and differs from the manifest in the offsets
+/// that both cover.
+fn epochs_contradict(mut epochs: Epochs, manifest: &Manifest) -> bool {
+    let mut known = manifest.epochs.clone();
+    epochs.truncate(manifest.end);
+    known.truncate(manifest.end);
+    // The checkpoint may have followed a newer log start than the manifest.
+    let start = epochs.iter().next().map_or(manifest.start, |(_, first)| first.max(manifest.start));
+    known.advance(start);
+    epochs.advance(start);
+    epochs != known && epochs.latest().is_some()
+}
+
+/// Scrubs those segments at `bases` that have a file or an entry in `manifest`.
+fn audit_segments(
+    dir: &Path,
+    bases: &BTreeSet<Offset>,
+    manifest: Option<&Manifest>,
+    gapless_from: Option<Offset>,
+) -> io::Result<Vec<DamageReport>> {
+    let exists = |base: &Offset| {
+        FileKind::Log.path(dir, *base).exists()
+            || manifest.is_some_and(|it| it.segments.contains_key(base))
+    };
+    let bases: Vec<Offset> = bases.iter().copied().filter(exists).collect();
+    let mut reports = Vec::new();
+    for (i, base) in bases.iter().enumerate() {
+        let next = bases.get(i + 1).copied();
+        if let Some(report) = audit_segment(dir, *base, next, manifest, gapless_from)? {
+            reports.push(report);
+        }
+    }
+    Ok(reports)
 }
 
 fn audit_segment(
@@ -234,4 +246,13 @@ fn checkpointed(data: &Path, dir: &Path, which: Checkpoint) -> Offset {
     let Some(tp) = partition_of(dir) else { return Offset::default() };
     let offsets = checkpoint::read(data, which).unwrap_or_default();
     offsets.get(&tp).copied().unwrap_or_default()
+}
+
+/// Reports a damaged file that can be rebuilt locally.
+fn invalid_file(file: PathBuf, cause: &str) -> DamageReport {
+    DamageReport { file, cause: cause.to_owned(), offsets: None }
+}
+
+fn with_path(file: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", file.display()))
 }

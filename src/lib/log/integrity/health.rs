@@ -12,7 +12,7 @@
 use std::cell::Cell;
 use std::io;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::check::Flaw;
 use crate::log::segment::Segment;
@@ -88,6 +88,16 @@ pub(in crate::log) struct Damage {
 pub(in crate::log) struct Run {
     pub(in crate::log) offsets: Range<Offset>,
     pub(in crate::log) bytes: Range<u64>,
+}
+
+/// Where the verification of a read starts.
+struct VerifyStart {
+    /// The first position of the range that counts as verified afterwards.
+    first: u64,
+    /// The position of the first batch to check.
+    position: u64,
+    /// The offset after the preceding batch, if known.
+    end: Option<Offset>,
 }
 
 /// A damaged file, for the operator.
@@ -185,7 +195,7 @@ impl Damage {
     /// Describes the damage within `offsets` of the segment at `base`.
     pub(in crate::log) fn report(
         &self,
-        dir: &std::path::Path,
+        dir: &Path,
         base: Offset,
         offsets: Range<Offset>,
     ) -> DamageReport {
@@ -208,6 +218,33 @@ impl Segment {
             (0, RecordError::Truncated)
         };
         ReadError::Damaged { segment: self.base, position, source }
+    }
+
+    /// Requests a scrub, and returns the error for the read that found `flaw`.
+    fn suspect_flaw(&self, flaw: &Flaw) -> ReadError {
+        self.health.suspect();
+        self.read_error(flaw)
+    }
+
+    /// Returns where to start to verify `bytes`, or `None` if earlier reads have verified them.
+    fn verify_start(
+        &self,
+        bytes: Range<u64>,
+        dir: &Path,
+    ) -> Result<Option<VerifyStart>, ReadError> {
+        let begin = bytes.start;
+        if let Some((first, last, end)) = self.health.verified.get()
+            && (first..=last).contains(&begin)
+        {
+            if bytes.end <= last {
+                return Ok(None);
+            }
+            return Ok(Some(VerifyStart { first, position: last, end: Some(end) }));
+        }
+        // Only the batch before it shows whether a batch's offset was lowered.
+        let position = self.position_at_most(begin.saturating_sub(1), dir)?.min(begin);
+        let end = (position == 0).then_some(self.base);
+        Ok(Some(VerifyStart { first: begin, position, end }))
     }
 
     /// Marks the segment as damaged, with nothing readable until a scrub has found its valid
@@ -354,7 +391,7 @@ impl Log {
         source: ReadFrom,
     ) -> Result<(), ReadError> {
         let segment = &self.segments[i];
-        let health = &self.segments[i].health;
+        let health = &segment.health;
         let run = health.damage.as_ref().and_then(|damage| damage.run_at(from));
         let (begin, to) = match run {
             Some(run) => (run.bytes.start, to.min(run.bytes.end)),
@@ -363,29 +400,18 @@ impl Log {
         if begin >= health.unverified_end.get() {
             return Ok(());
         }
-        let verified =
-            health.verified.get().filter(|(first, last, _)| (*first..=*last).contains(&begin));
-        let (first, mut position, mut end) = match verified {
-            _ if run.is_some() => (begin, begin, None),
-            Some((_, last, _)) if to <= last => return Ok(()),
-            Some((first, last, end)) => (first, last, Some(end)),
-            None => {
-                // Only the batch before it shows whether a batch's offset was lowered.
-                let earlier =
-                    segment.position_at_most(begin.saturating_sub(1), &self.dir)?.min(begin);
-                (begin, earlier, (earlier == 0).then_some(segment.base))
-            }
+        let start = match run {
+            Some(_) => Some(VerifyStart { first: begin, position: begin, end: None }),
+            None => segment.verify_start(begin..to, &self.dir)?,
         };
+        let Some(VerifyStart { first, mut position, mut end }) = start else { return Ok(()) };
 
         let slice = segment.lease(position.min(to), to, &self.dir)?;
         if source == ReadFrom::Memory && !slice.is_in_memory() {
             return Err(ReadError::OnDisk(Uncached::Slice(slice)));
         }
 
-        let failed = |flaw: Flaw| {
-            health.suspect();
-            segment.read_error(&flaw)
-        };
+        let failed = |flaw: Flaw| segment.suspect_flaw(&flaw);
         let checker = self.checker(i);
         let mut reader = BatchReader::new(&slice.file, to);
         let mut follows_gap = false;
@@ -399,16 +425,15 @@ impl Log {
             };
             let batch = batch.map_err(|source| failed(Flaw::Batch { position, source }))?;
             let offsets = checker.check(&batch, position, end).map_err(failed)?;
-            // The records of a batch with a wrong epoch are still worth serving if the segment
-            // cannot be rebuilt.
-            if checker.corrected_epoch(batch.header()).is_some()
-                && (run.is_none() || self.integrity.stage != RepairStage::NoCopy)
-            {
-                return Err(if run.is_some() {
-                    segment.read_error(&Flaw::Epoch { position })
-                } else {
-                    failed(Flaw::Epoch { position })
-                });
+            if checker.corrected_epoch(batch.header()).is_some() {
+                if run.is_none() {
+                    return Err(failed(Flaw::Epoch { position }));
+                }
+                // The records of a batch with a wrong epoch are still worth serving if the segment
+                // cannot be rebuilt.
+                if self.integrity.stage != RepairStage::NoCopy {
+                    return Err(segment.read_error(&Flaw::Epoch { position }));
+                }
             }
             follows_gap = end != Some(offsets.start);
             end = Some(offsets.end);

@@ -121,7 +121,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         let intact = Run { offsets: old.offsets.clone(), bytes: 0..old.bytes_len };
 
         let mut next = self.wanted(old).start;
-        let mut offsets_count = 0;
+        let mut offsets_count = 0i64;
         while next < old.offsets.end {
             let own = old.damage.as_ref().map_or(Some(&intact), |damage| damage.run_at(next));
             let supply = if needs_peers { self.fetch(old, next)? } else { None };
@@ -146,30 +146,42 @@ impl<'a, 'b> Refetcher<'a, 'b> {
             }
 
             let run = own.ok_or(RepairError::NoCopy(next))?;
-            if !run.bytes.is_empty() {
-                let file = LogFile::open_to_read(&FileKind::Log.path(&job.dir, old.offsets.start))?;
-                job.for_batches_in(&file, run.bytes.clone(), old, |batch| {
-                    let header = batch.header();
-                    let bytes = batch.bytes();
-                    if header.last_offset() < next.get() {
-                        return Ok(());
-                    }
-                    offsets_count += i64::from(header.last_offset_delta) + 1;
-                    let epoch = job
-                        .checker
-                        .corrected_epoch(header)
-                        .unwrap_or(header.leader_epoch)
-                        .to_be_bytes();
-                    out.write_all(&bytes[..PREFIX_LEN])?;
-                    out.write_all(&epoch)?;
-                    out.write_all(&bytes[MAGIC_AT..])
-                })?;
-            }
+            offsets_count += self.copy_run(old, run, next, &mut out)?;
             next = run.offsets.end;
         }
 
         out.flush()?;
         Ok(Refetched { has_gaps: offsets_count < (old.offsets.end - old.offsets.start).get() })
+    }
+
+    /// Copies the local batches of `run` from offset `from` on, and corrects their leader epochs.
+    /// Returns the number of offsets that they cover.
+    fn copy_run(
+        &self,
+        old: &OldSegment,
+        run: &Run,
+        from: Offset,
+        out: &mut BufWriter<File>,
+    ) -> io::Result<i64> {
+        if run.bytes.is_empty() {
+            return Ok(0);
+        }
+        let job = self.job;
+        let file = LogFile::open_to_read(&FileKind::Log.path(&job.dir, old.offsets.start))?;
+        let mut offsets_count = 0;
+        job.for_batches_in(&file, run.bytes.clone(), old, |batch| {
+            let header = batch.header();
+            let bytes = batch.bytes();
+            if header.last_offset() < from.get() {
+                return Ok(());
+            }
+            offsets_count += i64::from(header.last_offset_delta) + 1;
+            let epoch = job.checker.corrected_epoch(header).unwrap_or(header.leader_epoch);
+            out.write_all(&bytes[..PREFIX_LEN])?;
+            out.write_all(&epoch.to_be_bytes())?;
+            out.write_all(&bytes[MAGIC_AT..])
+        })?;
+        Ok(offsets_count)
     }
 
     /// Asks the peers for the batches of `old` from `from` on. Without compaction, a gap there is

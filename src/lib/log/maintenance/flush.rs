@@ -185,10 +185,10 @@ impl Log {
             logs.push((segment.base, Arc::clone(file)));
         }
 
-        let (upto, scope) = self
-            .segments
-            .get(first + taken)
-            .map_or((self.end, FlushScope::All), |left| (left.base, FlushScope::Closed));
+        let (upto, scope) = match self.segments.get(first + taken) {
+            Some(left_out) => (left_out.base, FlushScope::Closed),
+            None => (self.end, FlushScope::All),
+        };
         let flush_state = self.flush_state();
         let mut job = FlushJob {
             dir: Arc::clone(&self.dir),
@@ -203,29 +203,35 @@ impl Log {
 
         // Skip unchanged files, because even their sync waits for the disk.
         if self.synced_state != Some(flush_state) {
-            let indexes = |base| {
-                [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex]
-                    .map(|kind| kind.path(&self.dir, base))
-            };
-            job.other_files.extend(job.logs.iter().flat_map(|(base, _)| indexes(*base)));
-            // The snapshot from a roll is the only record of the producers once the earlier
-            // segments are deleted.
-            let begun = self
-                .segments
-                .iter()
-                .filter(|segment| segment.base > self.sealed_end && segment.base <= upto);
-            job.other_files
-                .extend(begun.map(|segment| FileKind::Snapshot.path(&self.dir, segment.base)));
-            job.other_files.push(self.dir.join(LEADER_EPOCHS));
-            job.dirs.push(self.dir.to_path_buf());
-            if self.synced_state.is_none() {
-                // The partition directory may be new. Without the topic id, its records could be
-                // adopted by a later topic of the same name.
-                job.other_files.push(self.dir.join(PARTITION_METADATA));
-                job.dirs.extend(self.dir.parent().map(Path::to_path_buf));
-            }
+            self.add_other_files(&mut job);
         }
         Ok(job)
+    }
+
+    /// Adds the indexes, snapshots, checkpoints and directories that the job's records depend on.
+    fn add_other_files(&self, job: &mut FlushJob) {
+        let indexes = |base| {
+            [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex]
+                .map(|kind| kind.path(&self.dir, base))
+        };
+        job.other_files.extend(job.logs.iter().flat_map(|(base, _)| indexes(*base)));
+        let upto = job.upto;
+        // The snapshot from a roll is the only record of the producers once the earlier
+        // segments are deleted.
+        let begun = self
+            .segments
+            .iter()
+            .filter(|segment| segment.base > self.sealed_end && segment.base <= upto);
+        job.other_files
+            .extend(begun.map(|segment| FileKind::Snapshot.path(&self.dir, segment.base)));
+        job.other_files.push(self.dir.join(LEADER_EPOCHS));
+        job.dirs.push(self.dir.to_path_buf());
+        if self.synced_state.is_none() {
+            // The partition directory may be new. Without the topic id, its records could be
+            // adopted by a later topic of the same name.
+            job.other_files.push(self.dir.join(PARTITION_METADATA));
+            job.dirs.extend(self.dir.parent().map(Path::to_path_buf));
+        }
     }
 
     fn flush_state(&self) -> FlushState {

@@ -2,6 +2,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::DirEntry;
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
@@ -48,6 +49,31 @@ pub(super) struct Listing {
 }
 
 impl Listing {
+    /// Records a file that is named after the offset `base`.
+    fn add_file(&mut self, base: Offset, suffix: &str, entry: &DirEntry) -> Result<(), LogError> {
+        match suffix {
+            "log" => self.segments.entry(base).or_default().log = file_len(entry)?,
+            "index" => {
+                let lens = self.segments.entry(base).or_default();
+                lens.index = file_len(entry)?;
+                lens.has_index = true;
+            }
+            "timeindex" => {
+                let lens = self.segments.entry(base).or_default();
+                lens.timeindex = file_len(entry)?;
+                lens.has_timeindex = true;
+            }
+            "txnindex" => self.segments.entry(base).or_default().txnindex = file_len(entry)?,
+            "snapshot" => self.snapshots.push(base),
+            "gapless" => self.gapless_from = self.gapless_from.max(Some(base)),
+            "reindexing" => {
+                self.reindexing.insert(base);
+            }
+            _ => (),
+        }
+        Ok(())
+    }
+
     /// Returns the base offset and file length of the segment after the one at `base`.
     fn next(&self, base: Offset) -> Option<(Offset, u64)> {
         self.segments
@@ -137,45 +163,10 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
             return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
         }
 
-        let of_segment = files::of_segment(name);
-        let replaced =
-            [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
-        if replaced.is_some_and(|replaced| {
-            of_segment.is_some()
-                || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST, COMPACTION, JOURNALED]
-                    .contains(&replaced)
-        }) {
+        if is_leftover(name) {
             listing.leftovers.push(entry.path());
-            continue;
-        }
-
-        let Some((base, suffix)) = of_segment else { continue };
-        // `fs::metadata` follows symlinks, unlike `DirEntry::metadata`.
-        let len = || {
-            std::fs::metadata(entry.path())
-                .map(|metadata| metadata.len())
-                .map_err(io_at(entry.path()))
-        };
-        let segments = &mut listing.segments;
-        match suffix {
-            "log" => segments.entry(base).or_default().log = len()?,
-            "index" => {
-                let lens = segments.entry(base).or_default();
-                lens.index = len()?;
-                lens.has_index = true;
-            }
-            "timeindex" => {
-                let lens = segments.entry(base).or_default();
-                lens.timeindex = len()?;
-                lens.has_timeindex = true;
-            }
-            "txnindex" => segments.entry(base).or_default().txnindex = len()?,
-            "snapshot" => listing.snapshots.push(base),
-            "gapless" => listing.gapless_from = listing.gapless_from.max(Some(base)),
-            "reindexing" => {
-                listing.reindexing.insert(base);
-            }
-            _ => (),
+        } else if let Some((base, suffix)) = files::of_segment(name) {
+            listing.add_file(base, suffix, &entry)?;
         }
     }
 
@@ -184,6 +175,22 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
         .extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists())
         .collect_map();
     Ok(listing)
+}
+
+/// Returns whether a file is a temporary or deleted version of one of the log's own files.
+fn is_leftover(name: &str) -> bool {
+    let suffixes = [".deleted", ".tmp", ".cleaned"];
+    let Some(original) = suffixes.iter().find_map(|suffix| name.strip_suffix(suffix)) else {
+        return false;
+    };
+    files::of_segment(name).is_some()
+        || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST, COMPACTION, JOURNALED].contains(&original)
+}
+
+fn file_len(entry: &DirEntry) -> Result<u64, LogError> {
+    // `fs::metadata` follows symlinks, unlike `DirEntry::metadata`.
+    let metadata = std::fs::metadata(entry.path()).map_err(io_at(entry.path()))?;
+    Ok(metadata.len())
 }
 
 /// Returns the offsets of all files of one kind in a partition directory.

@@ -105,6 +105,18 @@ struct ScanResult {
     has_unlisted_abort: bool,
 }
 
+/// The inputs and the progress of the recovery of a log's segments.
+struct SegmentRecovery<'a> {
+    params: RecoveryParams,
+    listing: &'a Listing,
+    manifest: Option<&'a Manifest>,
+    now: WallMs,
+    /// The offsets of the [`FileKind::Reindexing`] markers, which are removed at the end.
+    reindexing: BTreeSet<Offset>,
+    /// The first and the last segment with an abort marker that its transaction index lacks.
+    unlisted: Option<(usize, usize)>,
+}
+
 impl Log {
     /// Opens and recovers the log in `dir`, creating the directory if needed.
     pub fn open(
@@ -123,18 +135,7 @@ impl Log {
         if is_corrupt && is_complete {
             restored = vec![dir.join(MANIFEST)];
         }
-        let manifest = stored.valid().filter(|manifest| manifest.topic_id == topic_id);
-
-        // A checkpointed start beyond the committed offset is wrong, and is corrected below.
-        let deleted_to = Some(params.log_start)
-            .filter(|start| params.committed.is_none_or(|committed| *start <= committed));
-        let manifest = manifest.map(|manifest| {
-            manifest.binding_after(
-                params.shutdown,
-                params.recovery_point,
-                deleted_to.unwrap_or_default(),
-            )
-        });
+        let manifest = binding_manifest(stored, topic_id, params);
         let manifest = manifest.as_ref();
         let params = RecoveryParams {
             log_start: manifest
@@ -143,39 +144,12 @@ impl Log {
         };
 
         let listing = prepare_listing(&dir, manifest, params.shutdown)?;
-        if listing
-            .segments
-            .keys()
-            .chain([&params.log_start])
-            .any(|offset| offset.get() > OFFSET_MAX)
-        {
-            return Err(LogError::Malformed {
-                path: dir,
-                what: "a segment's base offset or the checkpointed log start offset is out of \
-                       range",
-            });
-        }
+        check_offset_range(&dir, &listing, params.log_start)?;
 
         write_partition_metadata(&dir, topic_id)?;
         let epochs = read_epochs(&dir)?;
-        let mut removal = if listing.has_compaction_file {
-            RemovalState::read(&dir)?
-        } else {
-            RemovalState::default()
-        };
-        removal.has_stale_copy = listing.has_stale_copy;
-        if config.topic.compact {
-            // The checkpoint of the cleaner may be older than this file name.
-            removal.assume_compacted_to(listing.gapless_from.unwrap_or_default());
-        }
-
-        let mut segments: Vec<Segment> =
-            listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
-        if segments.is_empty() {
-            segments.push(Segment::empty(params.log_start, now));
-        }
-        // Most logs have one segment, and spare capacity would be a third of their memory.
-        segments.shrink_to_fit();
+        let removal = read_removal_state(&dir, &listing, &config)?;
+        let segments = listed_segments(&listing, params.log_start, now);
 
         let mut log = Log {
             dir: dir.into(),
@@ -343,81 +317,90 @@ impl Log {
         manifest: Option<&Manifest>,
         now: WallMs,
     ) -> Result<(), LogError> {
+        let reindexing = listing.reindexing.clone();
+        let mut recovery =
+            SegmentRecovery { params, listing, manifest, now, reindexing, unlisted: None };
+        // Recovering a segment may remove later ones.
         let mut i = 0;
-        let mut unlisted = None;
-        let mut reindexing = listing.reindexing.clone();
-        while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
-            if let Some(entry) = manifest.and_then(|manifest| manifest.segments.get(&base))
-                && self.segments[i].health.damage.is_some()
-            {
-                self.end = entry.end;
-                i += 1;
-                continue;
-            }
-
-            let file_len = self.segments[i].bytes_len;
-            let last = i + 1 == self.segments.len();
-            let next = self.segments.get(i + 1).map(|next| next.base);
-            let indexed = listing.is_indexed(&self.dir, base);
-            if !indexed || last && self.lacks_offset_index(base, listing) {
-                self.mark_reindexing(base, &mut reindexing);
-            }
-
-            let synced = next.is_some_and(|next| next <= params.recovery_point);
-            let from = self.scan_start(i, indexed, synced, params.shutdown, listing);
-            if params.shutdown == Shutdown::PowerLost && !synced {
-                // The power loss may have undone a truncation while later epochs reached the
-                // checkpoint. The leader could not detect that.
-                self.epochs.truncate(base);
-            }
-            if let Some(from) = from {
-                let gaps_end = listing.gaps_end(&self.dir, base);
-                let ScanResult { torn_at, has_unlisted_abort } =
-                    self.scan_segment(i, from, gaps_end).map_err(io_at(&*self.dir))?;
-                if let Some(manifest) = manifest {
-                    let is_damaged = self
-                        .reconcile_scan(i, file_len, manifest, params.shutdown)
-                        .map_err(io_at(&*self.dir))?;
-                    if is_damaged {
-                        i += 1;
-                        continue;
-                    }
-                }
-
-                if let Some(position) = torn_at {
-                    self.reject_old_format(i, position)?;
-                    if self.end < params.irreplaceable_to {
-                        self.reject_damage(i, position, listing)?;
-                    }
-                }
-                if torn_at.is_some()
-                    && next != Some(self.end)
-                    && self.end < params.committed.unwrap_or(params.recovery_point)
-                {
-                    self.quarantine_from(i, now);
-                }
-                if has_unlisted_abort {
-                    unlisted = Some((unlisted.map_or(i, |(first, _)| first), i));
-                }
-
-                self.handle_hole_after(i, torn_at.is_some(), params, listing)?;
-                self.finish_scan(i, from, torn_at).map_err(io_at(&*self.dir))?;
-                if synced {
-                    // The next recovery will trust the rebuilt indexes.
-                    sync_segment(&self.dir, base).map_err(io_at(&*self.dir))?;
-                }
-                self.drop_covered_segments(i)?;
-            }
+        while i < self.segments.len() {
+            self.recover_segment(i, &mut recovery)?;
             i += 1;
         }
 
-        if let Some((first, last)) = unlisted {
+        if let Some((first, last)) = recovery.unlisted {
             self.rebuild_txn_indexes(first..=last).map_err(io_at(&*self.dir))?;
         }
-        for base in reindexing {
+        for base in recovery.reindexing {
             FileOp::Remove(FileKind::Reindexing.path(&self.dir, base)).apply()?;
         }
         Ok(())
+    }
+
+    /// Scans segment `i` if it cannot be trusted, and repairs what the scan finds.
+    fn recover_segment(
+        &mut self,
+        i: usize,
+        recovery: &mut SegmentRecovery<'_>,
+    ) -> Result<(), LogError> {
+        let SegmentRecovery { params, listing, manifest, now, .. } = *recovery;
+        let base = self.segments[i].base;
+        if let Some(entry) = manifest.and_then(|manifest| manifest.segments.get(&base))
+            && self.segments[i].health.damage.is_some()
+        {
+            self.end = entry.end;
+            return Ok(());
+        }
+
+        let file_len = self.segments[i].bytes_len;
+        let next = self.segments.get(i + 1).map(|next| next.base);
+        let indexed = listing.is_indexed(&self.dir, base);
+        if !indexed || (next.is_none() && self.lacks_offset_index(base, listing)) {
+            self.mark_reindexing(base, &mut recovery.reindexing);
+        }
+
+        let synced = next.is_some_and(|next| next <= params.recovery_point);
+        let from = self.scan_start(i, indexed, synced, params.shutdown, listing);
+        if params.shutdown == Shutdown::PowerLost && !synced {
+            // The power loss may have undone a truncation while later epochs reached the
+            // checkpoint. The leader could not detect that.
+            self.epochs.truncate(base);
+        }
+        let Some(from) = from else { return Ok(()) };
+
+        let gaps_end = listing.gaps_end(&self.dir, base);
+        let ScanResult { torn_at, has_unlisted_abort } =
+            self.scan_segment(i, from, gaps_end).map_err(io_at(&*self.dir))?;
+        if let Some(manifest) = manifest {
+            let is_damaged = self
+                .reconcile_scan(i, file_len, manifest, params.shutdown)
+                .map_err(io_at(&*self.dir))?;
+            if is_damaged {
+                return Ok(());
+            }
+        }
+
+        if let Some(position) = torn_at {
+            self.reject_old_format(i, position)?;
+            if self.end < params.irreplaceable_to {
+                self.reject_damage(i, position, listing)?;
+            }
+            let intact_to = params.committed.unwrap_or(params.recovery_point);
+            if next != Some(self.end) && self.end < intact_to {
+                self.quarantine_from(i, now);
+            }
+        }
+        if has_unlisted_abort {
+            let first = recovery.unlisted.map_or(i, |(first, _)| first);
+            recovery.unlisted = Some((first, i));
+        }
+
+        self.handle_hole_after(i, torn_at.is_some(), params, listing)?;
+        self.finish_scan(i, from, torn_at).map_err(io_at(&*self.dir))?;
+        if synced {
+            // The next recovery will trust the rebuilt indexes.
+            sync_segment(&self.dir, base).map_err(io_at(&*self.dir))?;
+        }
+        self.drop_covered_segments(i)
     }
 
     /// Returns where the scan of segment `i` starts, or `None` if it needs none. A segment is
@@ -760,6 +743,60 @@ impl Log {
         }
         Ok(())
     }
+}
+
+/// Returns the part of the stored manifest that still applies, if it is valid and of this topic.
+fn binding_manifest(
+    stored: StoredManifest,
+    topic_id: TopicId,
+    params: RecoveryParams,
+) -> Option<Manifest> {
+    let manifest = stored.valid().filter(|manifest| manifest.topic_id == topic_id)?;
+    // A checkpointed start beyond the committed offset is wrong, and recovery corrects it.
+    let is_start_wrong = params.committed.is_some_and(|committed| params.log_start > committed);
+    let deleted_to = if is_start_wrong { Offset::default() } else { params.log_start };
+    Some(manifest.binding_after(params.shutdown, params.recovery_point, deleted_to))
+}
+
+/// Fails if a base offset or `log_start` exceeds [`OFFSET_MAX`].
+fn check_offset_range(dir: &Path, listing: &Listing, log_start: Offset) -> Result<(), LogError> {
+    if listing.segments.keys().chain([&log_start]).any(|offset| offset.get() > OFFSET_MAX) {
+        return Err(LogError::Malformed {
+            path: dir.to_owned(),
+            what: "a segment's base offset or the checkpointed log start offset is out of range",
+        });
+    }
+    Ok(())
+}
+
+fn read_removal_state(
+    dir: &Path,
+    listing: &Listing,
+    config: &LogConfig,
+) -> Result<RemovalState, LogError> {
+    let mut removal = if listing.has_compaction_file {
+        RemovalState::read(dir)?
+    } else {
+        RemovalState::default()
+    };
+    removal.has_stale_copy = listing.has_stale_copy;
+    if config.topic.compact {
+        // The checkpoint of the cleaner may be older than this file name.
+        removal.assume_compacted_to(listing.gapless_from.unwrap_or_default());
+    }
+    Ok(removal)
+}
+
+/// Returns the segments in the directory, or an empty one at `log_start` if there are none.
+fn listed_segments(listing: &Listing, log_start: Offset, now: WallMs) -> Vec<Segment> {
+    let mut segments: Vec<Segment> =
+        listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
+    if segments.is_empty() {
+        segments.push(Segment::empty(log_start, now));
+    }
+    // Most logs have one segment, and spare capacity would be a third of their memory.
+    segments.shrink_to_fit();
+    segments
 }
 
 /// The epoch checkpoint, unless it is missing or malformed.

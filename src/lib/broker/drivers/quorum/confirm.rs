@@ -12,7 +12,7 @@ use crate::controller::Command;
 use crate::wire::api::k30001_control::{ControlRequest, DONE};
 
 use super::ControllerClient;
-use super::client::index_of;
+use super::control_codec::index_of;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The shortest time between two requests of one node. Each commits an entry, and any consumer can

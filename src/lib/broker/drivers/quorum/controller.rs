@@ -221,8 +221,8 @@ impl Controller {
                 _ = self.quorum.roles.changed_from(role) => (),
                 // This node may have become the leader since `role` was read, and the sender may
                 // have seen that. Check the role again before rejecting the request.
-                ask = requests.queue.recv() => match ask {
-                    Some(ask) => requests.early.push_back(ask),
+                request = requests.queue.recv() => match request {
+                    Some(request) => requests.early.push_back(request),
                     None => return,
                 },
             }
@@ -247,6 +247,22 @@ fn reject_batch(batch: Vec<PendingCommand>, error: fn() -> ControlError) {
     }
 }
 
+fn apply_all(image: &mut ClusterImage, records: &[Record]) {
+    for record in records {
+        image.apply(record);
+    }
+}
+
+/// The outcome of proposing an entry.
+enum ProposalOutcome {
+    /// The entry has this log index. It may not be committed yet.
+    Appended(u64),
+    /// Nothing was appended, and the batch must be decided again.
+    Retry,
+    TermEnded,
+    DriverUnavailable,
+}
+
 /// One term in which this node is the controller.
 struct Term<'a> {
     controller: &'a Controller,
@@ -268,11 +284,11 @@ struct Term<'a> {
 impl Term<'_> {
     /// Serves until the term ends. Returns `None` if the queue is closed.
     async fn serve(mut self, requests: &mut RequestQueue) -> Option<()> {
-        let settings = self.controller.metadata.config();
+        let config = self.controller.metadata.config();
         let mut reachability = self.controller.peers.reach();
         // Brokers that died before this term must be fenced too.
         reachability.mark_changed();
-        let balance_every_ms = settings.leader_imbalance_check_s.max(1).saturating_mul(1_000);
+        let balance_every_ms = config.leader_imbalance_check_s.max(1).saturating_mul(1_000);
         let mut now = self.now();
         let mut balance_at = now.plus_ms(balance_every_ms);
         let mut members_at = now;
@@ -314,7 +330,7 @@ impl Term<'_> {
 
             if now >= balance_at {
                 balance_at = now.plus_ms(balance_every_ms);
-                if settings.auto_leader_rebalance {
+                if config.auto_leader_rebalance {
                     batch.push(PendingCommand::new(Command::BalanceLeaders, Recipient::None));
                 }
             }
@@ -474,38 +490,21 @@ impl Term<'_> {
         snapshot: &MetadataSnapshot,
     ) -> (Vec<Record>, Vec<Reply>) {
         let index = snapshot.index + 1;
-        let settings = self.controller.metadata.config();
-        let awaited = if self.now() < self.awaits_until {
-            &self.controller.quorum.roles.members().voters - &self.unregistered()
-        } else {
-            BTreeSet::new()
-        };
-
-        let mut image = ClusterImage::clone(&snapshot.image);
-        let mut records = Vec::new();
-        let mut replies = Vec::new();
-        if image.cluster_id() == Uuid::ZERO {
-            records.extend(first_records(self.first_cluster_id(), random_id()));
-            for record in &records {
-                image.apply(record);
-            }
-        }
-
+        let config = self.controller.metadata.config();
         let me = self.controller.metadata.node_id();
-        if image.annotations().replica_limits.get(&me) != Some(&replica_limit()) {
-            let record = Annotation::ReplicaLimit(me, replica_limit()).to_record();
-            image.apply(&record);
-            records.push(record);
-        }
+        let awaited = self.awaited_voters();
+        let mut image = ClusterImage::clone(&snapshot.image);
+        let mut records = self.apply_own_records(&mut image);
 
+        let mut replies = Vec::new();
         let contacts = self.contacts();
         for pending in batch {
             let mut new_id = random_id;
             let coming_count = awaited.iter().filter(|id| image.broker(**id).is_none()).count();
             let fixed = &self.controller.metadata.fixed;
             let folds_case = self.controller.dir.folds_case();
-            let mut rules = DecisionContext {
-                config: &settings,
+            let mut context = DecisionContext {
+                config: &config,
                 fixed,
                 next_index: index,
                 new_id: &mut new_id,
@@ -514,30 +513,53 @@ impl Term<'_> {
             };
             let Decision { records: more, reply } = match &pending.command {
                 AnyCommand::Command(command) => {
-                    decide_with_contacts(&image, command, &mut rules, &contacts)
+                    decide_with_contacts(&image, command, &mut context, &contacts)
                 }
-                AnyCommand::Internal(command) => command.decide(&image, &rules),
+                AnyCommand::Internal(command) => command.decide(&image, &context),
             };
 
-            for record in &more {
-                image.apply(record);
-            }
-
+            apply_all(&mut image, &more);
             records.extend(more);
+
             // A standalone broker is unfenced in the same entry, which saves one fsync at startup.
             if let Reply::Registered(Ok(epoch)) = reply
                 && self.is_alone(&image)
             {
                 let unfence = Command::UnfenceBroker(BrokerRef { broker: me, epoch });
-                let more = decide(&image, &unfence, &mut rules).records;
-                for record in &more {
-                    image.apply(record);
-                }
+                let more = decide(&image, &unfence, &mut context).records;
+                apply_all(&mut image, &more);
                 records.extend(more);
             }
             replies.push(reply);
         }
         (records, replies)
+    }
+
+    /// Returns the voters that count as expected brokers even if they have never registered.
+    fn awaited_voters(&self) -> BTreeSet<BrokerId> {
+        if self.now() < self.awaits_until {
+            &self.controller.quorum.roles.members().voters - &self.unregistered()
+        } else {
+            BTreeSet::new()
+        }
+    }
+
+    /// Applies and returns the records that no command requests: the first records of a new
+    /// cluster, and this node's replica limit.
+    fn apply_own_records(&self, image: &mut ClusterImage) -> Vec<Record> {
+        let mut records: Vec<Record> = Vec::new();
+        if image.cluster_id() == Uuid::ZERO {
+            records.extend(first_records(self.first_cluster_id(), random_id()));
+            apply_all(image, &records);
+        }
+
+        let me = self.controller.metadata.node_id();
+        if image.annotations().replica_limits.get(&me) != Some(&replica_limit()) {
+            let record = Annotation::ReplicaLimit(me, replica_limit()).to_record();
+            image.apply(&record);
+            records.push(record);
+        }
+        records
     }
 
     /// Returns the cluster id for an empty metadata log. Reads the data directory.
@@ -586,7 +608,6 @@ impl Term<'_> {
     /// driver therefore accepts the entry only in this term, and only directly after the entries
     /// that the decision has seen.
     async fn commit(&mut self, batch: Vec<PendingCommand>, requests: &mut RequestQueue) {
-        let driver = &self.controller.quorum.driver;
         loop {
             let before = self.controller.metadata.snapshot();
             // A later term's controller may have changed this image, and only a proposal would be
@@ -602,14 +623,7 @@ impl Term<'_> {
                 self.log_rejected_auto_creation(&pending.command, reply);
             }
 
-            // Another node may have become the controller and changed the state that a reply
-            // reports. Committing an empty entry proves that this node still leads.
-            let has_other_voters = self.controller.quorum.roles.members().voters.len() > 1;
-            let needs_entry = |pending: &PendingCommand| match &pending.command {
-                AnyCommand::Command(command) => has_other_voters && command.vouches_for_state(),
-                AnyCommand::Internal(_) => true,
-            };
-            if records.is_empty() && !batch.iter().any(needs_entry) {
+            if records.is_empty() && !self.needs_empty_entry(&batch) {
                 self.send_replies(batch, replies, before.index);
                 return;
             }
@@ -618,60 +632,91 @@ impl Term<'_> {
                 matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX })
             };
             self.has_more_to_balance = replies.iter().any(hit_limit);
-            let entry = entry::encode(&records);
-            let basis = EntryBasis { term: self.role.term, applied: before.index };
-            let proposed =
-                driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await;
-            let index = match proposed {
-                Ok(Ok(proposed)) => proposed.index,
-                // Raft appended an entry of its own. Decide again after it, because a broker
-                // epoch is the index of its registration.
-                Ok(Err(ProposeError::Behind { last_index })) => {
-                    #[cfg(test)]
-                    Branch::ProposalBehind.reach();
-                    self.await_applied(last_index, requests).await;
-                    continue;
-                }
-                // The role is about to change, or a leadership transfer is in progress. If the
-                // transfer fails, this node continues.
-                Ok(Err(ProposeError::NotLeader)) => {
-                    #[cfg(test)]
-                    Branch::ProposalAfterTermEnded.reach();
-                    let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
-                    let role_change = self.controller.quorum.roles.changed_from(self.role);
-                    if tokio::time::timeout(backoff, role_change).await.is_err() {
-                        continue;
-                    }
+            let outcome = self.propose(entry::encode(&records), before.index, requests).await;
+            let index = match outcome {
+                ProposalOutcome::Appended(index) => index,
+                ProposalOutcome::Retry => continue,
+                ProposalOutcome::TermEnded => {
                     reject_batch(batch, || ControlError::NotController);
                     return;
                 }
-                Err(_) => {
+                ProposalOutcome::DriverUnavailable => {
                     reject_batch(batch, || ControlError::Stopping);
                     return;
                 }
             };
+
             self.await_applied(index, requests).await;
-            let controller = self.controller;
             // The entry at `index` is this proposal only if the role has not changed. Both events
             // may have happened before this task woke.
-            if controller.quorum.roles.role() != self.role {
+            if self.controller.quorum.roles.role() != self.role {
                 #[cfg(test)]
                 Branch::ProposalInDoubt.reach();
                 reject_batch(batch, || ControlError::Lost);
                 return;
             }
 
-            let incidents = incidents::find_in_records(
-                &before.image,
-                &controller.metadata.image(),
-                &records,
-                |id| controller.peers.is_dead(id),
-            );
-            for incident in &incidents {
-                controller.notices.log_incident(incident);
-            }
+            self.log_incidents(&before.image, &records);
             self.send_replies(batch, replies, index);
             return;
+        }
+    }
+
+    /// Returns whether a batch must commit an entry even if it has no records.
+    ///
+    /// Another node may have become the controller and changed the state that a reply reports.
+    /// Committing an empty entry proves that this node still leads.
+    fn needs_empty_entry(&self, batch: &[PendingCommand]) -> bool {
+        let has_other_voters = self.controller.quorum.roles.members().voters.len() > 1;
+        batch.iter().any(|pending| match &pending.command {
+            AnyCommand::Command(command) => has_other_voters && command.vouches_for_state(),
+            AnyCommand::Internal(_) => true,
+        })
+    }
+
+    /// Proposes an entry that was decided at the log index `applied`. If Raft rejects it, waits
+    /// until a retry can succeed.
+    async fn propose(
+        &mut self,
+        entry: Vec<u8>,
+        applied: u64,
+        requests: &mut RequestQueue,
+    ) -> ProposalOutcome {
+        let driver = &self.controller.quorum.driver;
+        let basis = EntryBasis { term: self.role.term, applied };
+        let proposed = driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await;
+        match proposed {
+            Ok(Ok(proposed)) => ProposalOutcome::Appended(proposed.index),
+            // Raft appended an entry of its own. Decide again after it, because a broker epoch is
+            // the index of its registration.
+            Ok(Err(ProposeError::Behind { last_index })) => {
+                #[cfg(test)]
+                Branch::ProposalBehind.reach();
+                self.await_applied(last_index, requests).await;
+                ProposalOutcome::Retry
+            }
+            // The role is about to change, or a leadership transfer is in progress. If the transfer
+            // fails, this node continues.
+            Ok(Err(ProposeError::NotLeader)) => {
+                #[cfg(test)]
+                Branch::ProposalAfterTermEnded.reach();
+                let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
+                let role_change = self.controller.quorum.roles.changed_from(self.role);
+                let has_ended = tokio::time::timeout(backoff, role_change).await.is_ok();
+                if has_ended { ProposalOutcome::TermEnded } else { ProposalOutcome::Retry }
+            }
+            Err(_) => ProposalOutcome::DriverUnavailable,
+        }
+    }
+
+    /// Logs the fencings, unclean elections and ISR removals in `records`, which were just applied
+    /// to the image `before`.
+    fn log_incidents(&self, before: &ClusterImage, records: &[Record]) {
+        let Controller { metadata, peers, notices, .. } = self.controller;
+        let incidents =
+            incidents::find_in_records(before, &metadata.image(), records, |id| peers.is_dead(id));
+        for incident in &incidents {
+            notices.log_incident(incident);
         }
     }
 

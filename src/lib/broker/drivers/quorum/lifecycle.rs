@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::broker::error::{ControlError, MetadataError, StartError};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::broker::state::metadata::Metadata;
+use crate::broker::state::metadata::{Metadata, MetadataSnapshot};
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::partitions::{IncompleteLogs, Partitions};
 use crate::broker::telemetry::incidents::Incident;
@@ -33,7 +33,7 @@ use crate::wire::api::k30006_broker_report::LogEpoch;
 use super::controller::{BrokerHeartbeat, HeartbeatReply, Intent};
 use super::driver::DriverCommand;
 use super::health::HealthCheck;
-use super::{ControllerClient, QuorumHandle, applier, recovery, voters};
+use super::{ControllerClient, QuorumHandle, Role, applier, recovery, voters};
 
 /// The pause before a registration or heartbeat is retried.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
@@ -459,23 +459,29 @@ impl Lifecycle {
                 }
                 _ = self.quorum.roles.changed_from(role) => continue,
             }
+            self.wait_for_next_heartbeat(sent, role, &mut snapshot).await;
+        }
+    }
 
-            let fenced = async {
-                // Drop the returned guard here, so that it is not held during the sleep below.
-                let _ = snapshot
-                    .wait_for(|snapshot| {
-                        snapshot
-                            .image
-                            .broker(self.metadata.node_id())
-                            .is_none_or(|broker| broker.fenced)
-                    })
-                    .await;
-            };
-            host::select! {
-                () = tokio::time::sleep_until(sent + self.heartbeat_timing().0) => (),
-                _ = self.quorum.roles.changed_from(role) => (),
-                () = fenced => tokio::time::sleep(RETRY_BACKOFF).await,
-            }
+    /// Waits until the heartbeat interval has passed since `sent`, the controller has changed, or
+    /// this broker is fenced.
+    async fn wait_for_next_heartbeat(
+        &self,
+        sent: Instant,
+        role: Role,
+        snapshot: &mut watch::Receiver<MetadataSnapshot>,
+    ) {
+        let me = self.metadata.node_id();
+        let fenced = async {
+            // Drop the returned guard here, so that it is not held during the sleep below.
+            let _ = snapshot
+                .wait_for(|snapshot| snapshot.image.broker(me).is_none_or(|broker| broker.fenced))
+                .await;
+        };
+        host::select! {
+            () = tokio::time::sleep_until(sent + self.heartbeat_timing().0) => (),
+            _ = self.quorum.roles.changed_from(role) => (),
+            () = fenced => tokio::time::sleep(RETRY_BACKOFF).await,
         }
     }
 

@@ -4,6 +4,7 @@
 //! * `applier`: the thread that applies committed entries.
 //! * `controller`: the task that decides commands while this node is the leader.
 //! * `client`: sends commands to the controller, wherever it is.
+//! * `control_codec`, `control_handler`: encode those commands, and serve the ones that peers send.
 //! * `confirm`: proves that this node's metadata is current.
 //! * `elections`: elections from outside the ISR, which need the replicas' reports.
 //! * `lifecycle`: registration, heartbeats and controlled shutdown.
@@ -16,6 +17,8 @@ mod applied_index;
 mod applier;
 mod client;
 mod confirm;
+mod control_codec;
+mod control_handler;
 mod controller;
 mod driver;
 mod elections;
@@ -33,7 +36,8 @@ mod roles;
 mod voters;
 
 pub use applier::Publisher;
-pub use client::{ControllerClient, handle_control};
+pub use client::ControllerClient;
+pub use control_handler::handle_control;
 pub use controller::{BrokerHeartbeat, Controller, HeartbeatReply};
 pub use driver::Unavailable;
 pub(crate) use elections::Elections;
@@ -149,27 +153,7 @@ impl QuorumHandle {
         data: &Path,
     ) -> Result<(QuorumHandle, QuorumParts), StartError> {
         let disk = FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
-        let voters = match &config.cluster {
-            // Without voters, an empty log waits for a leader's snapshot.
-            Some(_) if must_fetch_metadata(config, data) && !config.has_other_voters() => {
-                BTreeSet::new()
-            }
-            Some(cluster) => cluster.voters.keys().copied().collect(),
-            None => BTreeSet::from([config.node_id]),
-        };
-
-        let mut seed = [0; 8];
-        host::random::fill(&mut seed);
-        let tick_ms = u64::try_from(TICK.as_millis()).expect("some milliseconds");
-        let election_ticks =
-            u32::try_from(election_ms / tick_ms).unwrap_or(u32::MAX).max(HEARTBEATS_PER_TIMEOUT);
-        let quorum = QuorumConfig {
-            me: config.node_id,
-            voters,
-            election_ticks,
-            heartbeat_ticks: (election_ticks / HEARTBEATS_PER_TIMEOUT).min(HEARTBEAT_TICKS_MAX),
-            seed: u64::from_le_bytes(seed),
-        };
+        let quorum = quorum_config(config, election_ms, data);
         let mut quorum = open_or_quarantine(disk, quorum, config, data)?;
         if !recovery::is_pending(data) {
             let applied = applied_index::check(data, &quorum.status())?;
@@ -264,6 +248,31 @@ impl QuorumHandle {
         for thread in threads {
             thread.join();
         }
+    }
+}
+
+/// Returns the Raft config of this node, with a random seed.
+fn quorum_config(config: &ServerConfig, election_ms: u64, data: &Path) -> QuorumConfig {
+    let voters = match &config.cluster {
+        // Without voters, an empty log waits for a leader's snapshot.
+        Some(_) if must_fetch_metadata(config, data) && !config.has_other_voters() => {
+            BTreeSet::new()
+        }
+        Some(cluster) => cluster.voters.keys().copied().collect(),
+        None => BTreeSet::from([config.node_id]),
+    };
+
+    let mut seed = [0; 8];
+    host::random::fill(&mut seed);
+    let tick_ms = u64::try_from(TICK.as_millis()).expect("some milliseconds");
+    let election_ticks =
+        u32::try_from(election_ms / tick_ms).unwrap_or(u32::MAX).max(HEARTBEATS_PER_TIMEOUT);
+    QuorumConfig {
+        me: config.node_id,
+        voters,
+        election_ticks,
+        heartbeat_ticks: (election_ticks / HEARTBEATS_PER_TIMEOUT).min(HEARTBEAT_TICKS_MAX),
+        seed: u64::from_le_bytes(seed),
     }
 }
 
@@ -437,18 +446,7 @@ pub async fn maintain_peer_connections(
         for (&id, address) in &addresses {
             let is_new = peers.learn(id, address);
             if is_new {
-                let peers = peers.clone();
-                let notices = notices.clone();
-                watched.spawn(async move {
-                    let log_rejection = |address: &str, why| {
-                        notices.log_once(&Notice::HandshakeRejected {
-                            id,
-                            address: address.to_owned(),
-                            why,
-                        })
-                    };
-                    peers.watch(id, log_rejection).await;
-                });
+                watched.spawn(watch_peer(peers.clone(), notices.clone(), id));
             }
         }
 
@@ -459,12 +457,10 @@ pub async fn maintain_peer_connections(
 
         // An unregistered voter may still be needed to commit its own removal.
         let members = handle.roles.members();
-        for id in peers
-            .ids()
-            .into_iter()
-            .filter(|id| !addresses.contains_key(id) && !members.voters.contains(id))
-        {
-            peers.forget(id);
+        for id in peers.ids() {
+            if !addresses.contains_key(&id) && !members.voters.contains(&id) {
+                peers.forget(id);
+            }
         }
 
         host::select! {
@@ -475,4 +471,12 @@ pub async fn maintain_peer_connections(
             () = handle.roles.members_changed_from(&members) => (),
         }
     }
+}
+
+/// Keeps a connection to one peer open until the peer is forgotten, and logs rejected handshakes.
+async fn watch_peer(peers: Arc<Peers>, notices: Arc<Notices>, id: BrokerId) {
+    let log_rejection = |address: &str, why| {
+        notices.log_once(&Notice::HandshakeRejected { id, address: address.to_owned(), why })
+    };
+    peers.watch(id, log_rejection).await;
 }

@@ -83,63 +83,18 @@ impl StoredMetadata {
         let epoch = highest_epoch(old).max(highest_epoch(new)).next();
         let mut image = ClusterImage::default();
         for record in new.to_records() {
-            let record = match record {
-                // A fenced broker can register at once. It keeps its partitions, so the start needs
-                // no elections.
-                Record::Broker(broker) => {
-                    let at = old.broker(broker.id);
-                    Record::Broker(Broker {
-                        fenced: true,
-                        in_controlled_shutdown: false,
-                        advertised: at.and_then(|at| at.advertised.clone()),
-                        listeners: at.map(|at| at.listeners.clone()).unwrap_or_default(),
-                        internal: at.and_then(|at| at.internal.clone()),
-                        ..broker
-                    })
-                }
-                Record::Partition { topic, index, partition } => Record::Partition {
-                    topic,
-                    index,
-                    partition: Partition { leader_epoch: epoch, ..partition },
-                },
-                Record::ProducerIds { next } => {
-                    Record::ProducerIds { next: next.max(old.producer_id_next()) }
-                }
-                // These follow from `current`, below.
-                _ if matches!(
-                    Annotation::of_record(&record),
-                    Some(Annotation::QuorumRole(..) | Annotation::ReservedTopicId(..))
-                ) =>
-                {
-                    continue;
-                }
-                other => other,
-            };
-            image.apply(&record);
+            if let Some(record) = restored_record(record, old, epoch) {
+                image.apply(&record);
+            }
         }
 
-        let roles = old
-            .annotations()
-            .quorum_roles
-            .iter()
-            .map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
-        let unused = old
-            .annotations()
-            .reserved_topic_ids
-            .iter()
-            .filter(|(_, name)| old.topic(name.as_str()).is_none())
-            .cloned();
-        let known = old.topics().map(|topic| (topic.id, topic.name.clone())).chain(unused);
-        let is_deleted =
-            |id| new.annotations().deleted_topics.iter().any(|(deleted, _)| *deleted == id);
-        let removed =
-            known.filter(|(id, name)| new.topic(name.as_str()).is_none() && !is_deleted(*id));
-        let reserved = removed
-            .take(RESERVED_TOPIC_IDS_MAX)
-            .map(|(id, name)| Annotation::ReservedTopicId(id, name));
-        for annotation in roles.chain(reserved).chain([Annotation::RestoreEpoch(epoch)]) {
-            image.apply(&annotation.to_record());
+        for (broker, role) in &old.annotations().quorum_roles {
+            image.apply(&Annotation::QuorumRole(*broker, *role).to_record());
         }
+        for reserved in reserved_topic_ids(old, new) {
+            image.apply(&reserved.to_record());
+        }
+        image.apply(&Annotation::RestoreEpoch(epoch).to_record());
 
         // Broker epochs are indexes of the metadata log, so they continue to rise too.
         StoredMetadata {
@@ -161,6 +116,60 @@ impl StoredMetadata {
         let disk = FolderDisk::open(&data.join(QUORUM))?;
         offline::write(disk, self.last, state, voters, observers).map_err(io::Error::other)
     }
+}
+
+/// Adapts a record of the restored metadata to the `old` metadata that it replaces. Returns `None`
+/// for the annotations that are derived from `old` instead.
+fn restored_record(record: Record, old: &ClusterImage, epoch: LeaderEpoch) -> Option<Record> {
+    if matches!(
+        Annotation::of_record(&record),
+        Some(Annotation::QuorumRole(..) | Annotation::ReservedTopicId(..))
+    ) {
+        return None;
+    }
+    Some(match record {
+        // A fenced broker can register at once. It keeps its partitions, so the start needs no
+        // elections.
+        Record::Broker(broker) => {
+            let at = old.broker(broker.id);
+            Record::Broker(Broker {
+                fenced: true,
+                in_controlled_shutdown: false,
+                advertised: at.and_then(|at| at.advertised.clone()),
+                listeners: at.map(|at| at.listeners.clone()).unwrap_or_default(),
+                internal: at.and_then(|at| at.internal.clone()),
+                ..broker
+            })
+        }
+        Record::Partition { topic, index, partition } => Record::Partition {
+            topic,
+            index,
+            partition: Partition { leader_epoch: epoch, ..partition },
+        },
+        Record::ProducerIds { next } => {
+            Record::ProducerIds { next: next.max(old.producer_id_next()) }
+        }
+        other => other,
+    })
+}
+
+/// Reserves the topic ids that `old` uses or reserves, unless `new` has a topic of that name or has
+/// deleted the id.
+fn reserved_topic_ids(old: &ClusterImage, new: &ClusterImage) -> Vec<Annotation> {
+    let unused = old
+        .annotations()
+        .reserved_topic_ids
+        .iter()
+        .filter(|(_, name)| old.topic(name.as_str()).is_none())
+        .cloned();
+    let known = old.topics().map(|topic| (topic.id, topic.name.clone())).chain(unused);
+    let is_deleted =
+        |id| new.annotations().deleted_topics.iter().any(|(deleted, _)| *deleted == id);
+    known
+        .filter(|(id, name)| new.topic(name.as_str()).is_none() && !is_deleted(*id))
+        .take(RESERVED_TOPIC_IDS_MAX)
+        .map(|(id, name)| Annotation::ReservedTopicId(id, name))
+        .collect()
 }
 
 fn highest_epoch(image: &ClusterImage) -> LeaderEpoch {

@@ -60,6 +60,15 @@ struct Followed {
     backoff_ms: u64,
 }
 
+/// What must be checkpointed before the next fetch. Each variant includes the earlier ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum CheckpointScope {
+    None,
+    /// The high watermarks and log start offsets.
+    Offsets,
+    All,
+}
+
 /// The replica fetcher for one leader.
 pub(super) struct Fetcher {
     replicator: Arc<Replicator>,
@@ -379,13 +388,13 @@ impl Fetcher {
         true
     }
 
+    /// Applies the response of each partition, and then writes the checkpoints that they need.
     async fn handle_response(
         &mut self,
         response: FetchResponse,
         requested: &BTreeMap<Key, PartitionFetch>,
     ) {
-        let mut checkpoint_all = false;
-        let mut checkpoint_start = false;
+        let mut checkpoint = CheckpointScope::None;
         let mut began = Instant::now();
         let mut first_new_epoch = None;
         for topic in response.responses {
@@ -419,49 +428,71 @@ impl Fetcher {
                 let action = self
                     .handle_partition(Arc::clone(&followed.partition), *requested, result)
                     .await;
-                match action {
-                    Ok(FetcherAction::Ignored) => self.refresh_partition(key),
-                    Ok(
-                        action @ (FetcherAction::AskOn
-                        | FetcherAction::NoteRecoveryPoint
-                        | FetcherAction::NoteStart),
-                    ) => {
-                        checkpoint_start |= action == FetcherAction::NoteStart;
-                        checkpoint_all |= action == FetcherAction::NoteRecoveryPoint;
-                        if let Some(followed) = self.followed.get_mut(&key) {
-                            followed.backoff_ms = 0;
-                        }
-                        self.refresh_partition(key);
-                    }
-                    Err(CopyError::Append(
-                        AppendError::Damaged(_) | AppendError::NotNext { .. },
-                    )) => {
-                        self.report_corrupt_batch(&followed.partition).await;
-                        self.back_off(key);
-                    }
-                    // Retry a failed append or truncation later, when the disk may have space
-                    // again.
-                    Ok(FetcherAction::Rest | FetcherAction::AskRange)
-                    | Err(CopyError::Append(_)) => self.back_off(key),
-                    Err(CopyError::Cut(_)) => {
-                        // The truncation may have been partly done.
-                        checkpoint_all = true;
-                        self.back_off(key);
-                    }
-                    Err(CopyError::Gone) => {
-                        self.followed.remove(&key);
-                        self.fetchable.remove(&key);
-                        self.changed.insert(key);
-                    }
-                }
+                let needed = self.handle_action(key, action).await;
+                checkpoint = checkpoint.max(needed);
             }
         }
 
-        if checkpoint_all {
-            self.replicator.partitions.spawn_blocking("a checkpoint", Partitions::checkpoint).await;
-        } else if checkpoint_start {
-            self.replicator.partitions.checkpoint_offsets().await;
+        let partitions = &self.replicator.partitions;
+        match checkpoint {
+            CheckpointScope::None => (),
+            CheckpointScope::Offsets => {
+                partitions.checkpoint_offsets().await;
+            }
+            CheckpointScope::All => {
+                partitions.spawn_blocking("a checkpoint", Partitions::checkpoint).await;
+            }
         }
+    }
+
+    /// Schedules a partition's next fetch after its response was applied, and returns what must be
+    /// checkpointed first.
+    async fn handle_action(
+        &mut self,
+        key: Key,
+        action: Result<FetcherAction, CopyError>,
+    ) -> CheckpointScope {
+        match action {
+            Ok(FetcherAction::Ignored) => self.refresh_partition(key),
+            Ok(FetcherAction::AskOn) => self.continue_after_success(key),
+            Ok(FetcherAction::NoteStart) => {
+                self.continue_after_success(key);
+                return CheckpointScope::Offsets;
+            }
+            Ok(FetcherAction::NoteRecoveryPoint) => {
+                self.continue_after_success(key);
+                return CheckpointScope::All;
+            }
+            Err(CopyError::Append(AppendError::Damaged(_) | AppendError::NotNext { .. })) => {
+                if let Some(followed) = self.followed.get(&key) {
+                    self.report_corrupt_batch(&followed.partition).await;
+                }
+                self.back_off(key);
+            }
+            // Retry a failed append or truncation later, when the disk may have space again.
+            Ok(FetcherAction::Rest | FetcherAction::AskRange) | Err(CopyError::Append(_)) => {
+                self.back_off(key);
+            }
+            Err(CopyError::Cut(_)) => {
+                self.back_off(key);
+                // The truncation may have been partly done.
+                return CheckpointScope::All;
+            }
+            Err(CopyError::Gone) => {
+                self.followed.remove(&key);
+                self.fetchable.remove(&key);
+                self.changed.insert(key);
+            }
+        }
+        CheckpointScope::None
+    }
+
+    /// Resets a partition's exponential backoff and computes its next fetch.
+    fn continue_after_success(&mut self, key: Key) {
+        if let Some(followed) = self.followed.get_mut(&key) {
+            followed.backoff_ms = 0;
+        }
+        self.refresh_partition(key);
     }
 
     /// Makes the leader verify the next batch, and repair it if the damage is in its log.

@@ -11,7 +11,7 @@ use crate::config::share::{DEAD_LETTERS_ENABLE, DeadLetterConfig};
 use crate::controller::{ClusterImage, Command, NewTopic, Reply, Resource, Topic};
 use crate::log::validate;
 use crate::share::{Cause, DeadLetters};
-use crate::types::{Clock as _, PartitionIndex, WallMs};
+use crate::types::{BrokerId, Clock as _, PartitionIndex, WallMs};
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
 use crate::wire::codec::Records;
@@ -28,6 +28,9 @@ const CREATE_TOPICS_VERSION: i16 = 7;
 const TIMEOUT_MS: i32 = 5_000;
 const CREATED_TOPIC_CONFIGS: [(&str, &str); 2] =
     [(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")];
+
+/// The error code and message of a failed append, as in a Produce response.
+type ProduceError = (ErrorCode, Option<String>);
 
 /// The inputs of one batch of dead letters.
 #[derive(Clone)]
@@ -174,44 +177,48 @@ impl ShareService {
     }
 
     /// Appends a batch with `acks=all`, on this node or another.
-    async fn append(
+    async fn append(&self, topic: &Topic, index: i32, batch: Bytes) -> Result<(), ProduceError> {
+        let leader = PartitionIndex::new(index).and_then(|index| topic.partition(index)?.leader);
+        let Some(leader) = leader else { return Err(leader_not_available(index)) };
+        if leader == self.groups.runtime.metadata.node_id() {
+            self.append_locally(topic, index, batch).await
+        } else {
+            self.append_remotely(leader, topic, index, batch).await
+        }
+    }
+
+    /// Sends a batch to the partition's leader in a Produce request.
+    async fn append_remotely(
+        &self,
+        leader: BrokerId,
+        topic: &Topic,
+        index: i32,
+        batch: Bytes,
+    ) -> Result<(), ProduceError> {
+        let partition_data = vec![RequestPartitionData { index, records: Records::Here(batch) }];
+        let topic_data =
+            vec![RequestTopicData { name: String::new(), topic_id: topic.id, partition_data }];
+        let request =
+            ProduceRequest { transactional_id: None, acks: -1, timeout_ms: TIMEOUT_MS, topic_data };
+        let response = self.call(leader, PRODUCE_VERSION, &request).await;
+        let result = response
+            .and_then(|mut response| response.responses.pop()?.partition_responses.pop())
+            .ok_or_else(|| leader_not_available(index))?;
+        if result.error_code != 0 {
+            return Err((result.error_code.into(), result.error_message));
+        }
+        Ok(())
+    }
+
+    /// Appends a batch to a partition that this node leads, and waits until it is committed.
+    async fn append_locally(
         &self,
         topic: &Topic,
         index: i32,
         batch: Bytes,
-    ) -> Result<(), (ErrorCode, Option<String>)> {
+    ) -> Result<(), ProduceError> {
         let runtime = &self.groups.runtime;
-        let unavailable = || {
-            (
-                ErrorCode::LeaderNotAvailable,
-                Some(format!("the leader of its partition {index} is not available")),
-            )
-        };
-        let leader = PartitionIndex::new(index)
-            .and_then(|index| topic.partition(index)?.leader)
-            .ok_or_else(unavailable)?;
-        if leader != runtime.metadata.node_id() {
-            let partition_data =
-                vec![RequestPartitionData { index, records: Records::Here(batch) }];
-            let topic_data =
-                vec![RequestTopicData { name: String::new(), topic_id: topic.id, partition_data }];
-            let request = ProduceRequest {
-                transactional_id: None,
-                acks: -1,
-                timeout_ms: TIMEOUT_MS,
-                topic_data,
-            };
-            let response = self.call(leader, PRODUCE_VERSION, &request).await;
-            let result = response
-                .and_then(|mut response| response.responses.pop()?.partition_responses.pop())
-                .ok_or_else(unavailable)?;
-            return if result.error_code == 0 {
-                Ok(())
-            } else {
-                Err((result.error_code.into(), result.error_message))
-            };
-        }
-
+        let unavailable = || leader_not_available(index);
         let partition = runtime
             .partitions
             .table()
@@ -338,4 +345,9 @@ impl BatchParams {
             .map_or((None, None), |one| (one.key, one.value));
         builder.append(self.now.0, key, value, &headers)
     }
+}
+
+fn leader_not_available(index: i32) -> ProduceError {
+    let message = format!("the leader of its partition {index} is not available");
+    (ErrorCode::LeaderNotAvailable, Some(message))
 }

@@ -141,6 +141,56 @@ enum Stage {
     Rejected,
 }
 
+/// A request that arrives during the exchange. Its body is not decoded yet.
+struct SaslRequest {
+    /// The connection's context, with the request's client id.
+    cx: Arc<Context>,
+    api: Api,
+    header: RequestHeader,
+    body: Reader,
+    bytes_len: usize,
+    /// Set if a fault or a trace matches the request.
+    interception: Option<Box<Interception>>,
+}
+
+impl SaslRequest {
+    /// Reads the request header, and matches a SASL request against the faults and traces.
+    fn read(cx: &Context, frame: &Bytes) -> Result<SaslRequest, Close> {
+        let mut body = Reader::of_client(frame.clone());
+        let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
+        let api = Api::try_from(header.key).map_err(|_| Close)?;
+        let cx = Arc::new(Context {
+            client_id: header.client_id.as_deref().unwrap_or_default().into(),
+            ..Context::clone(cx)
+        });
+        let bytes_len = frame.len();
+        let interception = match api {
+            Api::SaslHandshake | Api::SaslAuthenticate => {
+                Interception::of(&cx, Responder::unrecorded(api, &header, bytes_len), &body)
+            }
+            _ => None,
+        };
+        Ok(SaslRequest { cx, api, header, body, bytes_len, interception })
+    }
+
+    fn decode<T: Wire>(&mut self) -> Result<T, Close> {
+        let encoding = self.api.checked_version(self.header.version).map_err(|_| Close)?;
+        T::get(encoding, &mut self.body).map_err(|_| Close)
+    }
+
+    /// Counts the request in the metrics, and starts to measure its latency.
+    fn responder(&self) -> Responder {
+        Responder::new(&self.cx, self.api, &self.header, self.bytes_len)
+    }
+
+    /// Reports the result to the traces that match the request.
+    fn complete(&mut self, result: ErrorCode) {
+        if let Some(interception) = self.interception.take() {
+            interception.complete_with(result);
+        }
+    }
+}
+
 impl SaslExchange<'_> {
     /// Runs the exchange. `first` is a frame that has already been received.
     async fn run(mut self, mut first: Option<Bytes>) -> Result<Authenticated, Close> {
@@ -171,24 +221,8 @@ impl SaslExchange<'_> {
         selection: Option<Selection>,
         frame: Bytes,
     ) -> Result<Option<String>, Close> {
-        let mut body = Reader::of_client(frame.clone());
-        let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-        let api = Api::try_from(header.key).map_err(|_| Close)?;
-        let version = header.version;
-        let cx = Arc::new(Context {
-            client_id: header.client_id.as_deref().unwrap_or_default().into(),
-            ..Context::clone(&self.cx)
-        });
-        let request_bytes = frame.len();
-        let responder = || Responder::new(&cx, api, &header, request_bytes);
-
-        let mut interception = match api {
-            Api::SaslHandshake | Api::SaslAuthenticate => {
-                Interception::of(&cx, Responder::unrecorded(api, &header, request_bytes), &body)
-            }
-            _ => None,
-        };
-        if let Some(interception) = &mut interception {
+        let mut request = SaslRequest::read(&self.cx, &frame)?;
+        if let Some(interception) = &mut request.interception {
             let is_failed =
                 Box::pin(interception.fail_authentication(self.outbox.answers())).await?;
             if is_failed {
@@ -197,12 +231,7 @@ impl SaslExchange<'_> {
             }
         }
 
-        let complete = |result| {
-            if let Some(interception) = interception {
-                interception.complete_with(result);
-            }
-        };
-        match (api, selection) {
+        match (request.api, selection) {
             (Api::ApiVersions, selection) => {
                 self.selection = selection;
                 self.handle_api_versions(frame).await?;
@@ -212,69 +241,77 @@ impl SaslExchange<'_> {
                 Api::SaslHandshake,
                 None | Some(Selection { stage: Stage::Password(_) | Stage::Token, .. }),
             ) => {
-                let encoding = api.checked_version(version).map_err(|_| Close)?;
-                let request = SaslHandshakeRequest::get(encoding, &mut body).map_err(|_| Close)?;
-                let offered = &self.cx.listener.sasl;
-                let mechanism = LoginMechanism::of_name(&request.mechanism)
-                    .filter(|mechanism| offered.contains(mechanism));
-                let error = if mechanism.is_some() {
-                    ErrorCode::None
-                } else {
-                    ErrorCode::UnsupportedSaslMechanism
-                };
-                let mechanisms =
-                    offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
-                responder().send_unthrottled(
-                    &cx,
-                    &SaslHandshakeResponse { error_code: error.code(), mechanisms },
-                    &[],
-                    self.outbox.answers(),
-                );
-                complete(error);
-
-                if mechanism.is_none() {
-                    self.log_failure(
-                        "the SASL mechanism is not in sasl.enabled.mechanisms".to_owned(),
-                    );
-                }
-                self.send().await?;
-
-                let mechanism = mechanism.ok_or(Close)?;
-                let stage = match mechanism {
-                    LoginMechanism::Password(mechanism) => Stage::Password(Login::begin(mechanism)),
-                    LoginMechanism::OAuthBearer => Stage::Token,
-                };
-                self.selection = Some(Selection { stage, mechanism, is_headerless: version == 0 });
+                self.handle_handshake(request).await?;
                 Ok(None)
             }
             (Api::SaslAuthenticate, Some(selection)) => {
-                let encoding = api.checked_version(version).map_err(|_| Close)?;
-                let request =
-                    SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
-                let mechanism = selection.mechanism;
-                let responder = responder();
-
-                let stepped = self.step(selection, &request.auth_bytes).await;
-                let failed = stepped.is_err();
-                let (user, response) = match stepped {
-                    Ok((user, auth_bytes)) => {
-                        let lifetime = user.as_ref().and(self.lifetime).unwrap_or_default();
-                        (user, success_response(auth_bytes, lifetime))
-                    }
-                    Err(_) => {
-                        tokio::time::sleep(self.failure_delay).await;
-                        (None, failure_response(mechanism))
-                    }
-                };
-
-                responder.send_unthrottled(&cx, &response, &[], self.outbox.answers());
-                complete(response.error_code.into());
-                self.send().await?;
-                if failed { Err(Close) } else { Ok(user) }
+                self.handle_authenticate(selection, request).await
             }
             // As in Kafka, any other request closes the connection without a response.
             (_, _) => Err(close_connection(&self.cx, CloseReason::Unauthenticated)),
         }
+    }
+
+    /// Selects the requested mechanism. Responds and then fails if the listener does not offer it.
+    async fn handle_handshake(&mut self, mut request: SaslRequest) -> Result<(), Close> {
+        let handshake: SaslHandshakeRequest = request.decode()?;
+        let offered = &self.cx.listener.sasl;
+        let mechanism = LoginMechanism::of_name(&handshake.mechanism)
+            .filter(|mechanism| offered.contains(mechanism));
+        let error =
+            if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
+        let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
+        request.responder().send_unthrottled(
+            &request.cx,
+            &SaslHandshakeResponse { error_code: error.code(), mechanisms },
+            &[],
+            self.outbox.answers(),
+        );
+        request.complete(error);
+
+        if mechanism.is_none() {
+            self.log_failure("the SASL mechanism is not in sasl.enabled.mechanisms".to_owned());
+        }
+        self.send().await?;
+
+        let mechanism = mechanism.ok_or(Close)?;
+        let stage = match mechanism {
+            LoginMechanism::Password(mechanism) => Stage::Password(Login::begin(mechanism)),
+            LoginMechanism::OAuthBearer => Stage::Token,
+        };
+        let is_headerless = request.header.version == 0;
+        self.selection = Some(Selection { stage, mechanism, is_headerless });
+        Ok(())
+    }
+
+    /// Processes the SASL message of a SaslAuthenticate request. Returns the user once
+    /// authentication is complete.
+    async fn handle_authenticate(
+        &mut self,
+        selection: Selection,
+        mut request: SaslRequest,
+    ) -> Result<Option<String>, Close> {
+        let message: SaslAuthenticateRequest = request.decode()?;
+        let mechanism = selection.mechanism;
+        let responder = request.responder();
+
+        let stepped = self.step(selection, &message.auth_bytes).await;
+        let failed = stepped.is_err();
+        let (user, response) = match stepped {
+            Ok((user, auth_bytes)) => {
+                let lifetime = user.as_ref().and(self.lifetime).unwrap_or_default();
+                (user, success_response(auth_bytes, lifetime))
+            }
+            Err(_) => {
+                tokio::time::sleep(self.failure_delay).await;
+                (None, failure_response(mechanism))
+            }
+        };
+
+        responder.send_unthrottled(&request.cx, &response, &[], self.outbox.answers());
+        request.complete(response.error_code.into());
+        self.send().await?;
+        if failed { Err(Close) } else { Ok(user) }
     }
 
     async fn handle_api_versions(&mut self, frame: Bytes) -> Result<(), Close> {

@@ -13,9 +13,10 @@ use std::sync::atomic::Ordering;
 use crate::broker::api::node::Node;
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
-use crate::group::{Committed, GroupListing};
+use crate::controller::ClusterImage;
+use crate::group::Groups;
 use crate::log::{Log, RepairStage};
-use crate::types::{PartitionIndex, TopicName, TopicPartition};
+use crate::types::TopicPartition;
 use crate::wire::api::Api;
 
 /// Renders all metrics of a node.
@@ -268,21 +269,7 @@ fn clock(node: &Node, page: &mut Page) {
 /// Adds committed offsets and lag. Lag is reported only for partitions with an in-sync replica on
 /// this node, because no other replica knows the high watermark.
 fn groups(node: &Arc<Node>, page: &mut Page) {
-    let found = node.group_service.read_loaded_groups(|groups| {
-        let one = |listed: GroupListing| {
-            let name: &str = &listed.group;
-            let position = |(topic, partition, at): (&TopicName, PartitionIndex, &Committed)| {
-                (TopicPartition { topic: topic.clone(), partition }, at.offset)
-            };
-            (
-                name.to_owned(),
-                listed.members_count,
-                groups.all_committed(name).map(position).collect::<Vec<_>>(),
-            )
-        };
-        groups.list().map(one).collect::<Vec<_>>()
-    });
-
+    let found = node.group_service.read_loaded_groups(group_offsets);
     let help = "Number of __consumer_offsets partitions that this node leads but has not loaded. \
          Their groups are unavailable and have no metrics.";
     page.gauge(
@@ -290,67 +277,114 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
         help,
         found.iter().filter(|groups| groups.is_none()).count() as f64,
     );
-    let [mut members, mut positions, mut lags, mut unknown, mut uncommitted]: [Samples; 5] =
-        Default::default();
+
     let image = node.metadata.image();
-    let is_in_sync = |tp: &TopicPartition| {
-        let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
-        !node.quorum.is_cut_off() && known.is_some_and(|known| known.isr.contains(&node.id()))
-    };
-    for (group, members_count, committed) in found.into_iter().flatten().flatten() {
-        let group = format!("consumergroup=\"{}\"", escaped(&group));
-        members.push((group.clone(), members_count as f64));
-        let topics = BTreeSet::from_iter(committed.iter().map(|(tp, _)| tp.topic.as_str()));
-        let partitions_count: usize = topics
-            .into_iter()
-            .filter_map(|name| image.topic(name))
-            .map(|topic| topic.partitions.len())
-            .sum();
-        let committed_count =
-            committed.iter().filter(|(tp, _)| image.topic(tp.topic.as_str()).is_some()).count();
-        uncommitted.push((group.clone(), partitions_count.saturating_sub(committed_count) as f64));
-        let lags_if_all = lags.len() + committed.len();
-        for (tp, offset) in committed {
-            let labels = format!("{group},{}", partition_labels(&tp));
-            positions.push((labels.clone(), offset as f64));
-            if is_in_sync(&tp)
-                && let Some(lag) = lag_of(node, &tp, offset)
-            {
-                lags.push((labels, lag as f64));
-            }
-        }
-        unknown.push((group, (lags_if_all - lags.len()) as f64));
+    let mut samples = GroupSamples::default();
+    for group in found.into_iter().flatten().flatten() {
+        samples.add(node, &image, group);
     }
 
     page.add(
         "kafka_consumergroup_members",
         "gauge",
         "Number of members in a group that this node coordinates.",
-        members,
+        samples.members,
     );
-
     page.add(
         "kafka_consumergroup_current_offset",
         "gauge",
         "Committed offset of the group.",
-        positions,
+        samples.offsets,
     );
-
     page.add(
         "kafka_consumergroup_lag",
         "gauge",
         "High watermark minus committed offset, for partitions with an in-sync replica on this \
          node.",
-        lags,
+        samples.lags,
     );
 
     let help = "Number of the group's partitions without a lag metric. For these, subtract \
          kafka_consumergroup_current_offset from kafka_topic_partition_current_offset. A negative \
          result means that the committed offset is past the end of the log.";
-    page.add("klog_consumergroup_partitions_without_lag", "gauge", help, unknown);
+    page.add("klog_consumergroup_partitions_without_lag", "gauge", help, samples.without_lag);
     let help = "Number of partitions in the group's topics that have no committed offset. Their \
          records are in no lag metric.";
-    page.add("klog_consumergroup_partitions_without_offset", "gauge", help, uncommitted);
+    page.add("klog_consumergroup_partitions_without_offset", "gauge", help, samples.without_offset);
+}
+
+/// What the metrics need of one group. It is copied, so that the coordinator's lock is not held
+/// while the partitions are read.
+struct GroupOffsets {
+    name: String,
+    members_count: usize,
+    committed: Vec<(TopicPartition, i64)>,
+}
+
+fn group_offsets(groups: &Groups) -> Vec<GroupOffsets> {
+    let mut found = Vec::new();
+    for listed in groups.list() {
+        let name: &str = &listed.group;
+        let mut committed = Vec::new();
+        for (topic, partition, at) in groups.all_committed(name) {
+            committed.push((TopicPartition { topic: topic.clone(), partition }, at.offset));
+        }
+        let members_count = listed.members_count;
+        found.push(GroupOffsets { name: name.to_owned(), members_count, committed });
+    }
+    found
+}
+
+/// The samples of each consumer group metric.
+#[derive(Default)]
+struct GroupSamples {
+    members: Samples,
+    offsets: Samples,
+    lags: Samples,
+    without_lag: Samples,
+    without_offset: Samples,
+}
+
+impl GroupSamples {
+    fn add(&mut self, node: &Node, image: &ClusterImage, group: GroupOffsets) {
+        let GroupOffsets { name, members_count, committed } = group;
+        let group = format!("consumergroup=\"{}\"", escaped(&name));
+        self.members.push((group.clone(), members_count as f64));
+        self.without_offset.push((group.clone(), count_without_offset(image, &committed) as f64));
+
+        let mut without_lag_count = 0usize;
+        for (tp, offset) in committed {
+            let labels = format!("{group},{}", partition_labels(&tp));
+            self.offsets.push((labels.clone(), offset as f64));
+            if is_in_sync(node, image, &tp)
+                && let Some(lag) = lag_of(node, &tp, offset)
+            {
+                self.lags.push((labels, lag as f64));
+            } else {
+                without_lag_count += 1;
+            }
+        }
+        self.without_lag.push((group, without_lag_count as f64));
+    }
+}
+
+/// Counts the partitions of a group's topics that have no committed offset.
+fn count_without_offset(image: &ClusterImage, committed: &[(TopicPartition, i64)]) -> usize {
+    let topics = BTreeSet::from_iter(committed.iter().map(|(tp, _)| tp.topic.as_str()));
+    let partitions_count: usize = topics
+        .into_iter()
+        .filter_map(|name| image.topic(name))
+        .map(|topic| topic.partitions.len())
+        .sum();
+    let committed_count =
+        committed.iter().filter(|(tp, _)| image.topic(tp.topic.as_str()).is_some()).count();
+    partitions_count.saturating_sub(committed_count)
+}
+
+/// Returns whether this node is in a partition's ISR. An isolated node cannot know.
+fn is_in_sync(node: &Node, image: &ClusterImage, tp: &TopicPartition) -> bool {
+    let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
+    !node.quorum.is_cut_off() && known.is_some_and(|known| known.isr.contains(&node.id()))
 }
 
 /// Returns the lag of a committed offset in this node's replica.
