@@ -1,6 +1,6 @@
 //! Translates the flags of Kafka's scripts, kcat and rpk. `docs/other-tools.md` lists them.
 
-use clap::{Arg, Command};
+use clap::Command;
 use klog::toolkit::format::time::parse_duration;
 
 use crate::error::Failure;
@@ -300,23 +300,8 @@ pub(super) fn translate(
     word: &str,
     next: Option<&str>,
 ) -> Result<Option<Translation>, Failure> {
-    let (typed, attached) = match word.split_at_checked(2) {
-        Some(("--", _)) => {
-            word.split_once('=').map_or((word, None), |(flag, value)| (flag, Some(value)))
-        }
-        Some((flag, rest)) if flag.starts_with('-') && !rest.is_empty() => {
-            (flag, Some(rest.strip_prefix('=').unwrap_or(rest)))
-        }
-        _ => (word, None),
-    };
-
-    let long = |flag: &Arg| flag.get_long().map(|long| format!("--{long}"));
-    let is_typed = |flag: &&Arg| {
-        long(flag).as_deref() == Some(typed)
-            || flag.get_short().is_some_and(|letter| typed.chars().eq(['-', letter]))
-    };
-    let own = command.get_arguments().chain(root.get_arguments()).find(is_typed).and_then(long);
-
+    let (typed, attached) = split_value(word);
+    let own = own_long_name(root, command, typed);
     let value = attached.or(next);
     let assignment = format!("{}={}", own.as_deref().unwrap_or(typed), value.unwrap_or_default());
     let matches = |spelling: &str| match spelling.strip_suffix('*') {
@@ -332,9 +317,6 @@ pub(super) fn translate(
         value
             .filter(|value| !value.is_empty())
             .ok_or_else(|| Failure::usage(format!("{typed} requires a value")))
-    };
-    let expand = |template: &str, value: &str| {
-        template.split_whitespace().map(|word| word.replace("{}", value)).collect::<Vec<_>>()
     };
     let words = match action {
         Hint(hint) => {
@@ -369,6 +351,33 @@ pub(super) fn translate(
         }
     };
     Ok(Some(Translation { words, uses_next: attached.is_none() }))
+}
+
+/// Splits `--flag=value`, `-fvalue` or `-f=value` into the flag and its value.
+fn split_value(word: &str) -> (&str, Option<&str>) {
+    match word.split_at_checked(2) {
+        Some(("--", _)) => {
+            word.split_once('=').map_or((word, None), |(flag, value)| (flag, Some(value)))
+        }
+        Some((flag, rest)) if flag.starts_with('-') && !rest.is_empty() => {
+            (flag, Some(rest.strip_prefix('=').unwrap_or(rest)))
+        }
+        _ => (word, None),
+    }
+}
+
+/// Returns the long name, with its dashes, of klog's own flag that `typed` spells.
+fn own_long_name(root: &Command, command: &Command, typed: &str) -> Option<String> {
+    let flag = command.get_arguments().chain(root.get_arguments()).find(|flag| {
+        flag.get_long().is_some_and(|long| typed.strip_prefix("--") == Some(long))
+            || flag.get_short().is_some_and(|letter| typed.chars().eq(['-', letter]))
+    })?;
+    Some(format!("--{}", flag.get_long()?))
+}
+
+/// Returns the arguments of an [`Alias`], with `value` in place of `{}`.
+fn expand(template: &str, value: &str) -> Vec<String> {
+    template.split_whitespace().map(|word| word.replace("{}", value)).collect()
 }
 
 fn spellings(command_name: &str) -> impl Iterator<Item = (&'static str, Action)> {

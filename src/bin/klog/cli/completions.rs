@@ -148,7 +148,50 @@ pub fn candidates(root: &Subcommand, request: &[OsString]) -> Option<Candidates>
     let (cursor, words) = words.split_first()?;
     let cursor: usize = cursor.parse().ok()?;
     let globals = global_args();
+    let CursorWord { arg, names, word, connection } =
+        find_cursor_word(root, &globals, words, cursor)?;
 
+    let owned = |values: &[&str]| values.iter().map(|value| (*value).to_owned()).collect();
+    let mut values: Vec<String> = match names {
+        Names::None => return None,
+        Names::Topics => return listed_by("klog topic list --names", &connection),
+        Names::Groups => return listed_by("klog group list --names", &connection),
+        Names::Profiles => return listed_by("klog profile list", &connection),
+        Names::Clusters => return listed_by("klog cluster list", &connection),
+        Names::Fixed(values) => owned(values),
+        Names::Configs(scope) => fixed_values::configs(scope, word),
+        Names::Properties => fixed_values::properties(word),
+        Names::Errors => owned(&FaultSpec::error_names()),
+        Names::Apis => owned(&FaultSpec::api_names()),
+    };
+    if value_name(arg) == Some("KEY=VALUE") && !word.contains('=') {
+        for key in &mut values {
+            key.push('=');
+        }
+    }
+    // Without a match, the shell falls back to file names, which some of these arguments accept.
+    values.retain(|value| value.starts_with(word));
+    Some(Candidates::Fixed(values))
+}
+
+/// The word at the cursor, and what the rest of the line says about it.
+struct CursorWord<'a> {
+    /// The argument that the word is a value of.
+    arg: &'a Arg,
+    names: Names,
+    /// The value so far.
+    word: &'a str,
+    /// The flags for the subcommand that lists the names.
+    connection: Vec<String>,
+}
+
+/// Parses the line. Returns `None` if the word at index `cursor` is not the value of an argument.
+fn find_cursor_word<'a>(
+    root: &'a Subcommand,
+    globals: &'a [Arg],
+    words: &[&'a str],
+    cursor: usize,
+) -> Option<CursorWord<'a>> {
     let mut command = root;
     let mut positional_count = 0;
     // The argument at the cursor, with its completions and the text so far.
@@ -160,7 +203,7 @@ pub fn candidates(root: &Subcommand, request: &[OsString]) -> Option<Candidates>
         let (arg, value) = match pending.take() {
             Some(arg) if !(takes_several_words(arg) && word.starts_with('-')) => (arg, Some(word)),
             _ if word.starts_with('-') => {
-                match find_flag(command.args.iter().chain(&globals), word) {
+                match find_flag(command.args.iter().chain(globals), word) {
                     Some(found) => found,
                     None => continue,
                 }
@@ -193,27 +236,7 @@ pub fn candidates(root: &Subcommand, request: &[OsString]) -> Option<Candidates>
     }
 
     let (arg, names, word) = at_cursor?;
-    let owned = |values: &[&str]| values.iter().map(|value| (*value).to_owned()).collect();
-    let mut values: Vec<String> = match names {
-        Names::None => return None,
-        Names::Topics => return listed_by("klog topic list --names", &connection),
-        Names::Groups => return listed_by("klog group list --names", &connection),
-        Names::Profiles => return listed_by("klog profile list", &connection),
-        Names::Clusters => return listed_by("klog cluster list", &connection),
-        Names::Fixed(values) => owned(values),
-        Names::Configs(scope) => fixed_values::configs(scope, word),
-        Names::Properties => fixed_values::properties(word),
-        Names::Errors => owned(&FaultSpec::error_names()),
-        Names::Apis => owned(&FaultSpec::api_names()),
-    };
-    if value_name(arg) == Some("KEY=VALUE") && !word.contains('=') {
-        for key in &mut values {
-            key.push('=');
-        }
-    }
-    // Without a match, the shell falls back to file names, which some of these arguments accept.
-    values.retain(|value| value.starts_with(word));
-    Some(Candidates::Fixed(values))
+    Some(CursorWord { arg, names, word, connection })
 }
 
 fn listed_by(list: &str, connection: &[String]) -> Option<Candidates> {

@@ -43,15 +43,10 @@ pub(super) fn normalize(
             continue;
         }
 
-        let with_values = || {
-            command
-                .get_arguments()
-                .chain(root.get_arguments())
-                .filter(|flag| flag.get_action().takes_values())
+        let (flag_name, attached) = match text.split_once('=') {
+            Some((flag_name, value)) => (flag_name, Some(value)),
+            None => (text, None),
         };
-        let (flag_name, attached) = text
-            .split_once('=')
-            .map_or((text, None), |(flag_name, value)| (flag_name, Some(value)));
         let name =
             attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
         // The flag whose value is the next word.
@@ -63,24 +58,23 @@ pub(super) fn normalize(
             }
             continue;
         } else if let Some(long) = flag_name.strip_prefix("--") {
-            if let Some(flag) = with_values().find(|flag| flag.get_long() == Some(long)) {
-                expects_value =
-                    (attached.is_none() && !flag.is_require_equals_set()).then_some(flag);
+            if let Some(flag) =
+                value_flags(root, command).find(|flag| flag.get_long() == Some(long))
+            {
+                if attached.is_none() && !flag.is_require_equals_set() {
+                    expects_value = Some(flag);
+                }
                 remember_property(&mut properties, flag, attached, words.peek());
             }
         } else if let Some(letters) = text.strip_prefix('-') {
-            let takes_rest = |(index, letter)| {
-                Some((with_values().find(|flag| flag.get_short() == Some(letter))?, letter, index))
-            };
-            if let Some((flag, letter, index)) = letters.char_indices().find_map(takes_rest) {
-                let value = &letters[index + letter.len_utf8()..];
-                expects_value = value.is_empty().then_some(flag);
-                remember_property(
-                    &mut properties,
-                    flag,
-                    expects_value.is_none().then(|| value.strip_prefix('=').unwrap_or(value)),
-                    words.peek(),
-                );
+            if let Some((flag, letter, value)) = find_short_value_flag(root, command, letters) {
+                let attached = if value.is_empty() {
+                    expects_value = Some(flag);
+                    None
+                } else {
+                    Some(value.strip_prefix('=').unwrap_or(value))
+                };
+                remember_property(&mut properties, flag, attached, words.peek());
                 if DELIMITERS.contains(&flag.get_long().unwrap_or_default())
                     && is_equals_sign(letter, value)?
                 {
@@ -100,19 +94,12 @@ pub(super) fn normalize(
             break;
         }
 
-        if let Some(flag) = expects_value.filter(|flag| flag.is_allow_hyphen_values_set())
-            && let Some(next) = words
-                .peek()
-                .and_then(|next| next.to_str())
-                .filter(|next| is_flag(root, command, &command_name, next))
+        if let Some(flag) = expects_value
+            && flag.is_allow_hyphen_values_set()
+            && let Some(next) = words.peek().and_then(|next| next.to_str())
+            && is_flag(root, command, &command_name, next)
         {
-            let failure = Failure::usage(format!(
-                "{text} requires a value, but is followed by the flag {next}"
-            ));
-            return Err(failure.hint(format!(
-                "to use it as the value, write --{}={next}",
-                flag.get_long().unwrap_or_default()
-            )));
+            return Err(missing_value(flag, text, next));
         }
         normalized.push(word);
         if expects_value.is_some() {
@@ -121,6 +108,34 @@ pub(super) fn normalize(
     }
     normalized.extend(words);
     Ok((normalized, command_name))
+}
+
+/// Returns the arguments of `command` that take a value, followed by the global ones.
+fn value_flags<'a>(root: &'a Command, command: &'a Command) -> impl Iterator<Item = &'a Arg> {
+    command
+        .get_arguments()
+        .chain(root.get_arguments())
+        .filter(|flag| flag.get_action().takes_values())
+}
+
+/// Finds the first flag that takes a value in a group of short flags. Also returns its letter and
+/// the rest of the group, which is the value.
+fn find_short_value_flag<'a, 'w>(
+    root: &'a Command,
+    command: &'a Command,
+    letters: &'w str,
+) -> Option<(&'a Arg, char, &'w str)> {
+    letters.char_indices().find_map(|(index, letter)| {
+        let flag = value_flags(root, command).find(|flag| flag.get_short() == Some(letter))?;
+        Some((flag, letter, &letters[index + letter.len_utf8()..]))
+    })
+}
+
+/// Returns the error for a flag, written as `typed`, whose value would be the flag `next`.
+fn missing_value(flag: &Arg, typed: &str, next: &str) -> Failure {
+    let long = flag.get_long().unwrap_or_default();
+    Failure::usage(format!("{typed} requires a value, but is followed by the flag {next}"))
+        .hint(format!("to use it as the value, write --{long}={next}"))
 }
 
 /// Adds `flag` and its value to `properties` if it is a repeatable global flag. The value is

@@ -279,50 +279,23 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let users = args.filter.principals();
     let resources = args.filter.resources();
-    let operations = &args.operation;
-    let host = args.from.as_deref();
-    let only_deny = args.deny;
     if users.is_empty() && resources.is_empty() && !args.all {
         return Err(Failure::usage("no ACL filter specified")
             .hint("use --user, --topic, --group, --txn-id or --cluster, or --all for every ACL")
             .into());
     }
-    let is_match = |acl: &Acl| {
-        (users.is_empty() || users.iter().any(|user| is_for(acl, user)))
-            && (resources.is_empty()
-                || resources.iter().any(|resource| has_resource(acl, resource)))
-            && (operations.is_empty() || operations.contains(&acl.rule.operation))
-            && host.is_none_or(|host| host == acl.rule.host)
-            && (!args.allow || acl.rule.permission == Permission::Allow)
-            && (!only_deny || acl.rule.permission == Permission::Deny)
-    };
 
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
     let mut acls = session.block_on(admin.describe_acls())?;
-    acls.retain(is_match);
+    acls.retain(|acl| args.selects(acl, &users, &resources));
     if acls.is_empty() {
         let failure = Failure::failed("unknown_acl", "no matching ACL");
         return Err(failure.hint("list ACLs with 'klog acl list'").into());
     }
 
     let mut report = Report::new(out, "acls");
-    // Report each name without a match. Otherwise a typo in one of several names would silently
-    // leave its ACLs in place.
-    let unknown =
-        |what: String| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
-    for user in users.iter().filter(|user| !acls.iter().any(|acl| is_for(acl, user))) {
-        report.fail(PrincipalKey { principal: user }, unknown(user.clone()));
-    }
-    for (kind, name) in
-        resources.iter().filter(|resource| !acls.iter().any(|acl| has_resource(acl, resource)))
-    {
-        report.fail(
-            ResourceKey { resource: kind.name(), name },
-            unknown(format!("{} '{name}'", kind.name())),
-        );
-    }
-
+    report_unmatched(&acls, &users, &resources, &mut report);
     if args.dry_run {
         for acl in &acls {
             report.add(AclRow::of(acl));
@@ -343,6 +316,43 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()
+}
+
+/// Reports each user and resource that none of `acls` is for. Otherwise a typo in one of several
+/// names would silently leave its ACLs in place.
+fn report_unmatched(
+    acls: &[Acl],
+    users: &[String],
+    resources: &[(ResourceKind, &str)],
+    report: &mut Report<impl Row>,
+) {
+    let unknown =
+        |what: &str| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
+    for user in users {
+        if !acls.iter().any(|acl| is_for(acl, user)) {
+            report.fail(PrincipalKey { principal: user }, unknown(user));
+        }
+    }
+    for resource in resources {
+        if !acls.iter().any(|acl| has_resource(acl, resource)) {
+            let (kind, name) = resource;
+            let failure = unknown(&format!("{} '{name}'", kind.name()));
+            report.fail(ResourceKey { resource: kind.name(), name }, failure);
+        }
+    }
+}
+
+impl RemoveArgs {
+    /// Returns whether `acl` matches every filter. `users` and `resources` are those of the flags.
+    fn selects(&self, acl: &Acl, users: &[String], resources: &[(ResourceKind, &str)]) -> bool {
+        (users.is_empty() || users.iter().any(|user| is_for(acl, user)))
+            && (resources.is_empty()
+                || resources.iter().any(|resource| has_resource(acl, resource)))
+            && (self.operation.is_empty() || self.operation.contains(&acl.rule.operation))
+            && self.from.as_deref().is_none_or(|host| host == acl.rule.host)
+            && (!self.allow || acl.rule.permission == Permission::Allow)
+            && (!self.deny || acl.rule.permission == Permission::Deny)
+    }
 }
 
 impl FilterArgs {

@@ -384,15 +384,7 @@ fn alter(
         send(false)?;
     }
 
-    // klog describes a config that it does not implement only once it is set.
-    let is_new = |(name, _): (&str, &str)| {
-        before.values().next().is_some_and(|entries| entries.iter().all(|entry| entry.name != name))
-    };
-    let has_new = assigned_values(changes).any(is_new);
-    let after = if has_new { Some(fetch_configs(&session, broker)) } else { None };
-    let described = after.as_ref().unwrap_or(&before).values().max_by_key(|entries| entries.len());
-    note_ineffective_configs(described.map_or(&[], Vec::as_slice), out, assigned_values(changes));
-
+    note_ineffective(&session, broker, &before, changes);
     let mut report = Report::new(out, "configs");
     for change in changes {
         let entries = || before.values().flatten().filter(|entry| entry.name == change.name);
@@ -414,6 +406,27 @@ fn alter(
         });
     }
     report.finish()
+}
+
+/// Prints a note for each changed config that has no effect.
+fn note_ineffective(
+    session: &Session,
+    broker: Option<BrokerId>,
+    before: &BTreeMap<String, Vec<ConfigEntry>>,
+    changes: &[AlterConfig],
+) {
+    // klog describes a config that it does not implement only once it is set.
+    let is_new = |(name, _): (&str, &str)| {
+        before.values().next().is_some_and(|entries| entries.iter().all(|entry| entry.name != name))
+    };
+    let has_new = assigned_values(changes).any(is_new);
+    let after = if has_new { Some(fetch_configs(session, broker)) } else { None };
+    let described = after.as_ref().unwrap_or(before).values().max_by_key(|entries| entries.len());
+    note_ineffective_configs(
+        described.map_or(&[], Vec::as_slice),
+        session.out,
+        assigned_values(changes),
+    );
 }
 
 /// Fetches the configs of one or all brokers, by broker id. Errors are ignored, because a user may

@@ -1,5 +1,6 @@
 //! `klog log`: dumps, verifies and repairs log segments without a broker.
 
+use std::fmt::Display;
 use std::io::{self, BufWriter, Write};
 use std::ops::ControlFlow;
 use std::os::unix::fs::MetadataExt as _;
@@ -19,8 +20,8 @@ use crate::args::ConfirmArgs;
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
-use crate::output::Unit;
 use crate::output::report::{Report, Row, count_of, format_size, or_dash};
+use crate::output::{Output, Unit};
 
 #[derive(clap::Args)]
 struct DumpArgs {
@@ -232,7 +233,6 @@ enum DumpFormat {
 }
 
 fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
-    let out = ctx.out;
     let dump_format = match (&args.format, args.json_lines) {
         (Some(_), true) => {
             return Err(Failure::usage(
@@ -246,73 +246,105 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let partitions = find_partitions(&args.dir)?;
 
-    let mut stdout = BufWriter::with_capacity(256 << 10, io::stdout());
-    let mut line = Vec::new();
-    let mut failed = false;
-    let mut index = 0;
+    let mut dumper = Dumper {
+        format: dump_format,
+        raw: args.raw,
+        out: ctx.out,
+        stdout: BufWriter::with_capacity(256 << 10, io::stdout()),
+        buffer: Vec::new(),
+        index: 0,
+        has_failed: false,
+    };
     for partition in &partitions {
         if let Err(error) = partition.check_whole() {
-            failed = true;
-            out.warn(format!("{}: {error}", partition.folder.display()));
+            dumper.report_problem(&partition.folder, error);
         }
         for segment in &partition.segments {
-            let mut written = Ok(());
-            let mut format_error = None;
-            let scanned = inspect::scan(&segment.path, |piece| {
-                line.clear();
-                let problem = match (piece, &dump_format) {
-                    (Piece::Batch(batch), DumpFormat::Batches) => {
-                        write_batch(&mut line, partition, batch, out.json);
-                        None
-                    }
-                    (Piece::Batch(batch), DumpFormat::Format(_) | DumpFormat::JsonLines) => {
-                        let read = write_records(
-                            &mut line,
-                            partition,
-                            batch,
-                            &dump_format,
-                            args.raw,
-                            &mut index,
-                        );
-                        match read.map_err(anyhow::Error::downcast::<Failure>) {
-                            Ok(()) => None,
-                            Err(Ok(failure)) => {
-                                format_error = Some(failure);
-                                None
-                            }
-                            Err(Err(error)) => Some(format!("byte {}: {error}", batch.position)),
-                        }
-                    }
-                    (Piece::Damage { position, bytes_len, why: reason, .. }, _) => Some(format!(
-                        "byte {position}: {bytes_len} bytes are not a valid batch: {reason}"
-                    )),
-                    (Piece::Room { .. }, _) => None,
-                };
-                if let Some(problem) = problem {
-                    failed = true;
-                    out.warn(format!("{}: {problem}", segment.path.display()));
-                }
-                written = stdout.write_all(&line);
-                if written.is_ok() && format_error.is_none() {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                }
-            });
-
-            written?;
-            if let Some(failure) = format_error {
-                stdout.flush()?;
-                return Err(failure.into());
-            }
-            if let Err(error) = scanned {
-                failed = true;
-                out.warn(format!("{}: {error}", segment.path.display()));
-            }
+            dumper.dump_segment(partition, &segment.path)?;
         }
     }
-    stdout.flush()?;
-    if failed { Err(SilentExit(FAILED).into()) } else { Ok(()) }
+    dumper.stdout.flush()?;
+    if dumper.has_failed { Err(SilentExit(FAILED).into()) } else { Ok(()) }
+}
+
+/// Prints segments for `log dump`, and continues after corrupt data.
+struct Dumper {
+    format: DumpFormat,
+    raw: bool,
+    out: Output,
+    stdout: BufWriter<io::Stdout>,
+    /// The output for one batch.
+    buffer: Vec<u8>,
+    /// The number of records so far.
+    index: u64,
+    has_failed: bool,
+}
+
+impl Dumper {
+    /// Fails only if stdout cannot be written or a record does not fit the format.
+    fn dump_segment(&mut self, partition: &Partition, path: &Path) -> anyhow::Result<()> {
+        let mut formatted = Ok(());
+        let mut written = Ok(());
+        let scanned = inspect::scan(path, |piece| {
+            formatted = self.format_piece(partition, path, piece);
+            // The records before one that does not fit the format are still printed.
+            written = self.stdout.write_all(&self.buffer);
+            if written.is_ok() && formatted.is_ok() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+
+        written?;
+        if let Err(failure) = formatted {
+            self.stdout.flush()?;
+            return Err(failure.into());
+        }
+        if let Err(error) = scanned {
+            self.report_problem(path, error);
+        }
+        Ok(())
+    }
+
+    /// Fills the buffer with the output for a batch, and reports corrupt data.
+    fn format_piece(
+        &mut self,
+        partition: &Partition,
+        path: &Path,
+        piece: &Piece<'_>,
+    ) -> Result<(), Failure> {
+        self.buffer.clear();
+        match piece {
+            Piece::Batch(batch) if matches!(self.format, DumpFormat::Batches) => {
+                write_batch(&mut self.buffer, partition, batch, self.out.json);
+            }
+            Piece::Batch(batch) => {
+                let Dumper { buffer, format, raw, index, .. } = self;
+                let read = write_records(buffer, partition, batch, format, *raw, index);
+                // A `Failure` comes from the format, and any other error from the batch.
+                match read.map_err(anyhow::Error::downcast::<Failure>) {
+                    Ok(()) => {}
+                    Err(Ok(failure)) => return Err(failure),
+                    Err(Err(error)) => {
+                        self.report_problem(path, format!("byte {}: {error}", batch.position))
+                    }
+                }
+            }
+            Piece::Damage { position, bytes_len, why: reason, .. } => {
+                let problem =
+                    format!("byte {position}: {bytes_len} bytes are not a valid batch: {reason}");
+                self.report_problem(path, problem);
+            }
+            Piece::Room { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn report_problem(&mut self, path: &Path, problem: impl Display) {
+        self.has_failed = true;
+        self.out.warn(format!("{}: {problem}", path.display()));
+    }
 }
 
 fn find_partitions(path: &Path) -> anyhow::Result<Vec<Partition>> {
@@ -539,23 +571,8 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
     let ConfirmArgs { yes, dry_run } = args.confirm;
     let partitions = find_partitions(path)?;
     let dir = inspect::data_folder(path, &partitions);
-    let in_use = || {
-        Failure::failed("in_use", format!("a broker is using {}", dir.display()))
-            .hint("stop the broker first")
-    };
     // Hold the lock until the end, so that no broker can start during the repair.
-    let _lock = if dry_run {
-        if DataFolder::is_in_use(&dir) {
-            return Err(in_use().into());
-        }
-        None
-    } else {
-        reject_root(&partitions)?;
-        match DataFolder::open(&dir) {
-            Err(FolderError::Locked { .. }) => return Err(in_use().into()),
-            opened => Some(opened?),
-        }
-    };
+    let _lock = lock_for_repair(&dir, &partitions, dry_run)?;
 
     let mut repaired = repair_all(path, &partitions, true)?;
     let is_intact = repaired.done.is_empty();
@@ -566,13 +583,7 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
             }
         }
         out.confirm(&format!("Apply {}?", count_of(repaired.done.len() as u64, "repair")), yes)?;
-        // The clean shutdown marker would make the broker trust files that are about to change.
-        match std::fs::remove_file(dir.join(".kafka_cleanshutdown")) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(error).context("cannot remove .kafka_cleanshutdown");
-            }
-            Ok(()) | Err(_) => {}
-        }
+        remove_clean_shutdown_marker(&dir)?;
         repaired = repair_all(path, &partitions, false)?;
     }
 
@@ -599,6 +610,34 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info("there is nothing to repair");
     }
     Ok(())
+}
+
+/// Locks the data directory. A dry run only checks that no broker is using it.
+fn lock_for_repair(
+    dir: &Path,
+    partitions: &[Partition],
+    dry_run: bool,
+) -> anyhow::Result<Option<DataFolder>> {
+    let in_use = || {
+        Failure::failed("in_use", format!("a broker is using {}", dir.display()))
+            .hint("stop the broker first")
+    };
+    if dry_run {
+        return if DataFolder::is_in_use(dir) { Err(in_use().into()) } else { Ok(None) };
+    }
+    reject_root(partitions)?;
+    match DataFolder::open(dir) {
+        Err(FolderError::Locked { .. }) => Err(in_use().into()),
+        opened => Ok(Some(opened?)),
+    }
+}
+
+/// The marker would make the broker trust files that are about to change.
+fn remove_clean_shutdown_marker(dir: &Path) -> anyhow::Result<()> {
+    match std::fs::remove_file(dir.join(".kafka_cleanshutdown")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.context("cannot remove .kafka_cleanshutdown"),
+    }
 }
 
 fn repair_all(

@@ -185,7 +185,7 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     // Without exact names, topics that are created later are mirrored too. Named topics can only be
     // deleted and recreated.
     let topic_patterns =
-        (args.topic.is_empty() || args.regex).then(|| patterns(&args.topic)).transpose()?;
+        if args.topic.is_empty() || args.regex { Some(patterns(&args.topic)?) } else { None };
     let groups = patterns(&args.groups)?;
 
     let config = |side, name| {

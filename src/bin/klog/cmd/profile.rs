@@ -259,17 +259,8 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         let profile = file.profiles.entry(name.to_owned()).or_default();
         if let Some(brokers) = brokers {
-            // The user did not ask to send the old brokers' credentials to the brokers in the file.
-            if source == Some(&client_file.path)
-                && !session::belong_to(brokers, profile)
-                && !profile.properties.is_empty()
-            {
-                profile.properties.clear();
-                out.info(format!(
-                    "{} specifies different brokers; removing the previous properties of profile \
-                     '{name}'",
-                    client_file.path
-                ));
+            if source == Some(&client_file.path) && !session::belong_to(brokers, profile) {
+                clear_properties(profile, name, &client_file, out);
             }
             brokers.clone_into(&mut profile.brokers);
             profile.properties.remove(BOOTSTRAP_SERVERS);
@@ -284,33 +275,10 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
 
         if ctx.connection.property(URL_PROPERTY).is_none() {
             check_inherited_secret(&before, &profile.properties, &supplied)?;
-        }
-        let new_registry = client_file
-            .property(URL_PROPERTY)
-            .filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
-        let has_lost_credential = before.keys().any(|key| {
-            session::registry_keys::is_credential(key) && !profile.properties.contains_key(key)
-        });
-        if ctx.connection.property(URL_PROPERTY).is_none()
-            && new_registry.is_some()
-            && has_lost_credential
-        {
-            out.info(format!(
-                "{} specifies another schema registry; removing the previous credentials for it",
-                client_file.path
-            ));
+            note_removed_credentials(&before, &profile.properties, &client_file, out);
         }
         report_local_reads(&client_file, profile, out);
-
-        // Check the combination in the order in which a client applies it. One of the two may have
-        // been saved earlier.
-        for (key, value) in ["acks", session::IDEMPOTENCE]
-            .into_iter()
-            .filter_map(|key| profile.properties.get_key_value(key))
-        {
-            probe.set(key, value).map_err(|error| error::classify(&error.into()))?;
-        }
-        Ok(())
+        check_idempotence(profile, &mut probe)
     })?;
 
     if client_file.has_variables {
@@ -321,6 +289,50 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         ));
     }
     print_result(name, "set", out)
+}
+
+/// Removes the properties of a profile whose brokers `file` replaces. The user did not ask to send
+/// the old brokers' credentials to the new ones.
+fn clear_properties(profile: &mut Profile, name: &str, file: &ClientFile, out: Output) {
+    if profile.properties.is_empty() {
+        return;
+    }
+    profile.properties.clear();
+    out.info(format!(
+        "{} specifies different brokers; removing the previous properties of profile '{name}'",
+        file.path
+    ));
+}
+
+/// Prints a note if the profile lost credentials because `file` names another schema registry.
+fn note_removed_credentials(
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+    file: &ClientFile,
+    out: Output,
+) {
+    let Some(url) = file.property(URL_PROPERTY) else { return };
+    let is_new_registry = before.get(URL_PROPERTY).map(String::as_str) != Some(url);
+    let has_lost_credential = before
+        .keys()
+        .any(|key| session::registry_keys::is_credential(key) && !after.contains_key(key));
+    if is_new_registry && has_lost_credential {
+        out.info(format!(
+            "{} specifies another schema registry; removing the previous credentials for it",
+            file.path
+        ));
+    }
+}
+
+/// Checks `acks` and `enable.idempotence` together, in the order in which a client applies them.
+/// One of the two may have been saved earlier.
+fn check_idempotence(profile: &Profile, probe: &mut ClientConfig) -> Result<(), Failure> {
+    for key in ["acks", session::IDEMPOTENCE] {
+        if let Some(value) = profile.properties.get(key) {
+            probe.set(key, value).map_err(|error| error::classify(&error.into()))?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the properties of `-F` and `-X` as the profile stores them. Validates each by applying

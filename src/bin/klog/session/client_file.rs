@@ -90,6 +90,15 @@ struct LocalRead {
     source: String,
 }
 
+/// The config provider variables in a file.
+#[derive(Default)]
+struct Variables {
+    /// The key and the variables of each line.
+    by_line: BTreeMap<usize, (String, Vec<String>)>,
+    /// The lines that are ignored because a variable could not be substituted.
+    unresolved_lines: Vec<usize>,
+}
+
 /// Returns the brokers in the file. Returns an empty string if the file is unreadable or has
 /// ignored lines, which might name brokers.
 pub fn brokers(ctx: &Context) -> Option<String> {
@@ -145,79 +154,17 @@ impl ClientFile {
         let Some(path) = ctx.connection.file.as_deref() else { return Ok(ClientFile::default()) };
         let entries = read_once(path).with_context(|| path.to_owned())?;
         let mut entries: Vec<Property> = entries.iter().map(with_kafka_name).collect();
-        if let Some(Property { line, key, .. }) = entries.iter().find(|entry| {
-            ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged)
-        }) {
-            let message = format!(
-                "{path}, line {line}: a -F file cannot set {key}, because it could run a program \
-                 or redirect credentials"
-            );
-            return Err(Failure::usage(message)
-                .hint(format!(
-                    "remove the line and pass -X {key}=VALUE, which 'klog profile set' can save"
-                ))
-                .into());
-        }
+        reject_privileged(path, &entries)?;
 
         let overridden: Vec<&str> = ctx.connection.properties().map(|(key, _)| key).collect();
-        // Skip properties that -X overrides, because their values may be invalid for klog.
-        let applies = |entry: &Property| {
-            registry_keys::is_property(&entry.key)
-                || !overridden.iter().any(|key| overrides(key, &entry.key))
-        };
-
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
-        let providers = Providers::take_from(&mut entries);
-        let mut unresolved = Vec::new();
-        let mut variables = BTreeMap::new();
-        for entry in &mut entries {
-            variables.insert(entry.line, (entry.key.clone(), providers.variables(&entry.value)));
-            match providers.resolve(&entry.value) {
-                Ok(value) => {
-                    file.has_variables |= value != entry.value;
-                    entry.value = value;
-                }
-                Err(reason) if applies(entry) && is_strict(&entry.key) => {
-                    return Err(
-                        Failure::usage(format!("{path}, line {}: {reason}", entry.line)).into()
-                    );
-                }
-                Err(_) => unresolved.push(entry.line),
-            }
-        }
-
+        let variables = file.resolve_variables(&mut entries, &overridden)?;
         let jaas = entries
             .iter()
-            .rfind(|entry| entry.key == "sasl.jaas.config" && applies(entry))
+            .rfind(|entry| entry.key == "sasl.jaas.config" && applies(entry, &overridden))
             .cloned();
         let entries = expand_login_modules(entries);
-
-        let codec = entries
-            .iter()
-            .rfind(|entry| entry.key == "compression.type")
-            .map_or("", |entry| &entry.value);
-        let mut probe = ClientConfig::default();
-        let mut ignored = Vec::new();
-        for entry in entries.iter().filter(|entry| applies(entry)) {
-            let value = if unresolved.contains(&entry.line) {
-                Ok(None)
-            } else {
-                usable_value(entry, codec, &mut probe)
-            };
-            let value = value.with_context(|| format!("{path}, line {}", entry.line))?;
-            if let Some(value) = &value {
-                file.record_local_reads(&entry.key, value, variables.remove(&entry.line));
-            }
-            match value {
-                None => ignored.push(if entry.has_printable_key() {
-                    entry.key.clone()
-                } else {
-                    format!("line {}", entry.line)
-                }),
-                Some(value) if entry.key == BOOTSTRAP_SERVERS => file.brokers = Some(value),
-                Some(value) => file.properties.push((entry.key.clone(), value)),
-            }
-        }
+        let ignored = file.add_entries(&entries, &overridden, variables)?;
 
         // The file may name brokers in an unknown format, and klog would then connect to other
         // brokers.
@@ -235,6 +182,67 @@ impl ClientFile {
             report_ignored_options(path, key, value, ctx.out);
         }
         Ok(file)
+    }
+
+    /// Removes the declarations of config providers, and substitutes their variables.
+    fn resolve_variables(
+        &mut self,
+        entries: &mut Vec<Property>,
+        overridden: &[&str],
+    ) -> Result<Variables, Failure> {
+        let providers = Providers::take_from(entries);
+        let mut variables = Variables::default();
+        for entry in entries {
+            let used = providers.variables(&entry.value);
+            variables.by_line.insert(entry.line, (entry.key.clone(), used));
+            match providers.resolve(&entry.value) {
+                Ok(value) => {
+                    self.has_variables |= value != entry.value;
+                    entry.value = value;
+                }
+                Err(reason) if applies(entry, overridden) && is_strict(&entry.key) => {
+                    let message = format!("{}, line {}: {reason}", self.path, entry.line);
+                    return Err(Failure::usage(message));
+                }
+                Err(_) => variables.unresolved_lines.push(entry.line),
+            }
+        }
+        Ok(variables)
+    }
+
+    /// Adds the entries that klog uses. Returns the names of those that it ignores.
+    fn add_entries(
+        &mut self,
+        entries: &[Property],
+        overridden: &[&str],
+        mut variables: Variables,
+    ) -> anyhow::Result<Vec<String>> {
+        let codec = entries
+            .iter()
+            .rfind(|entry| entry.key == "compression.type")
+            .map_or("", |entry| &entry.value);
+        let mut probe = ClientConfig::default();
+        let mut ignored = Vec::new();
+        for entry in entries.iter().filter(|entry| applies(entry, overridden)) {
+            let value = if variables.unresolved_lines.contains(&entry.line) {
+                None
+            } else {
+                usable_value(entry, codec, &mut probe)
+                    .with_context(|| format!("{}, line {}", self.path, entry.line))?
+            };
+            let Some(value) = value else {
+                ignored.push(printable_name(entry));
+                continue;
+            };
+
+            self.record_local_reads(&entry.key, &value, variables.by_line.remove(&entry.line));
+            if entry.key == BOOTSTRAP_SERVERS {
+                self.brokers = Some(value);
+            } else {
+                self.properties.push((entry.key.clone(), value));
+            }
+        }
+        Ok(ignored)
     }
 
     /// Records what an applied property reads from this machine. `variables` has the key and the
@@ -370,6 +378,33 @@ pub fn withheld(owner: &str, source: &str, key: &str, url: &str) -> String {
          pass -X {key}=URL",
         shown_servers(url)
     )
+}
+
+/// Fails if the file sets a property that could run a program or redirect credentials.
+fn reject_privileged(path: &str, entries: &[Property]) -> Result<(), Failure> {
+    let privileged = entries.iter().find(|entry| {
+        ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged)
+    });
+    let Some(Property { line, key, .. }) = privileged else { return Ok(()) };
+    let message = format!(
+        "{path}, line {line}: a -F file cannot set {key}, because it could run a program or \
+         redirect credentials"
+    );
+    let hint =
+        format!("remove the line and pass -X {key}=VALUE, which 'klog profile set' can save");
+    Err(Failure::usage(message).hint(hint))
+}
+
+/// Returns whether an entry applies despite the keys that `-X` sets. An overridden one is skipped,
+/// because its value may be invalid for klog.
+fn applies(entry: &Property, overridden: &[&str]) -> bool {
+    registry_keys::is_property(&entry.key)
+        || !overridden.iter().any(|key| overrides(key, &entry.key))
+}
+
+/// Names an entry by its key, or by its line if the key may be part of a password.
+fn printable_name(entry: &Property) -> String {
+    if entry.has_printable_key() { entry.key.clone() } else { format!("line {}", entry.line) }
 }
 
 /// Replaces each OAuth or IAM login module with the equivalent properties.

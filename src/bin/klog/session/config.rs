@@ -8,7 +8,8 @@ use std::fmt;
 
 use anyhow::Context as _;
 use klog::client::{
-    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, Password, with_port,
+    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, Password,
+    SecurityConfig, with_port,
 };
 use klog::cluster::{self, ClusterError};
 
@@ -22,6 +23,12 @@ use crate::output::Output;
 
 pub const IDEMPOTENCE: &str = "enable.idempotence";
 const VERIFY_CERTIFICATES: &str = "enable.ssl.certificate.verification";
+
+const PASSWORD_COMMAND_HINT: &str = "check sasl.username, and the password that \
+     --password-command (sasl.password.command) prints";
+const NO_PASSWORD_HINT: &str = "sasl.password is not set: pass the password in KLOG_SASL_PASSWORD";
+const OVERRIDDEN_PASSWORD_HINT: &str =
+    "KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to use that one";
 
 /// Everything needed to open a `Session`.
 #[derive(Debug)]
@@ -300,14 +307,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let mut client = parse_brokers(&chosen.list, &chosen.source.to_string())?;
     let mut options = ConnectOptions::new(out.hints.diagnostics.clone());
 
-    let value = |key: &str| {
-        ctx.connection.property(key).or_else(|| Some(profile?.properties.get(key)?.as_str()))
-    };
-    let is_tunneled = [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP]
-        .into_iter()
-        .filter_map(value)
-        .any(|value| !value.is_empty());
-
+    let is_tunneled = has_tunnel(ctx, profile);
     let generated_user =
         if is_tunneled { None } else { apply_local_cluster(ctx, &mut client, &mut options) };
     for (key, value) in command.defaults {
@@ -317,24 +317,12 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let from_profile =
         profile.map(|profile| file.applicable_properties(profile, out)).unwrap_or_default();
     apply_profile(ctx, &from_profile, &file, &mut client, &mut options)?;
-    let saved_secrets =
-        [client.security.password.clone(), client.security.oauth.client_secret.clone()];
-    let has_saved_command = options.supplies_credentials(&client.security)
-        && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND);
-    let saved_token_file =
-        client.security.oauth.endpoint.clone().filter(|url| url.starts_with("file:"));
+    let profile_secrets = ProfileSecrets::new(&client.security, &options, &from_profile);
 
     for (key, value) in &file.properties {
         set_property(&mut client, &mut options, key, value).with_context(|| file.path.clone())?;
     }
-    // A protocol prefix on the brokers, here or in their profile, takes precedence over the
-    // profile's and the file's properties.
-    let in_profile = profile
-        .filter(|profile| belong_to(&chosen.list, profile))
-        .map_or("", |profile| &profile.brokers);
-    let as_written = ClientConfig::new(&format!("{},{in_profile}", chosen.list)).security;
-    client.security.tls |= as_written.tls;
-    client.security.login |= as_written.login;
+    apply_protocol_prefix(&chosen.list, profile, &mut client.security);
 
     let had_command = options.supplies_credentials(&client.security);
     let saved_password = client.security.password.reveal().to_owned();
@@ -347,13 +335,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     apply_explicit_properties(ctx, &mut client, &mut options)?;
 
     let is_supplied = options.supplies_credentials(&client.security);
-    let secrets = [&client.security.password, &client.security.oauth.client_secret];
-    let uses_saved_secret = saved_secrets
-        .iter()
-        .zip(secrets)
-        .any(|(saved, used)| saved == used && !used.reveal().is_empty())
-        || (has_saved_command && is_supplied)
-        || (saved_token_file.is_some() && saved_token_file == client.security.oauth.endpoint);
+    let uses_saved_secret = profile_secrets.are_used(&client.security, is_supplied);
     let mut secret_store = uses_saved_secret.then_some(SecretStore::Profile);
     let lacks_user = client.security.username.is_empty()
         && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
@@ -368,22 +350,13 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
 
     if client.security.login && !client.security.username.is_empty() {
         let used = client.security.password.reveal();
+        let had_other = had_command || (!saved_password.is_empty() && saved_password != used);
         if is_supplied {
-            out.hints.set_password_hint(
-                "check sasl.username, and the password that --password-command \
-                 (sasl.password.command) prints",
-            );
+            out.hints.set_password_hint(PASSWORD_COMMAND_HINT);
         } else if used.is_empty() {
-            out.hints.set_password_hint(
-                "sasl.password is not set: pass the password in KLOG_SASL_PASSWORD",
-            );
-        } else if password.as_deref() == Some(used)
-            && (had_command || (!saved_password.is_empty() && saved_password != used))
-        {
-            out.hints.set_password_hint(
-                "KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to \
-                 use that one",
-            );
+            out.hints.set_password_hint(NO_PASSWORD_HINT);
+        } else if had_other && password.as_deref() == Some(used) {
+            out.hints.set_password_hint(OVERRIDDEN_PASSWORD_HINT);
         }
     }
 
@@ -411,6 +384,61 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
         client_file::with_token_endpoint(&chosen.list, client.security.oauth.endpoint.as_deref());
     file.report_local_reads(|key| !registry_keys::is_property(key), &destination, out);
     Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, secret_store, out })
+}
+
+/// The secrets that a profile supplies, before other sources override them.
+struct ProfileSecrets {
+    password: Password,
+    client_secret: Password,
+    has_command: bool,
+    token_file: Option<String>,
+}
+
+impl ProfileSecrets {
+    /// Call this right after `from_profile` is applied.
+    fn new(
+        security: &SecurityConfig,
+        options: &ConnectOptions,
+        from_profile: &BTreeMap<String, String>,
+    ) -> ProfileSecrets {
+        ProfileSecrets {
+            password: security.password.clone(),
+            client_secret: security.oauth.client_secret.clone(),
+            has_command: options.supplies_credentials(security)
+                && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND),
+            token_file: security.oauth.endpoint.clone().filter(|url| url.starts_with("file:")),
+        }
+    }
+
+    /// Returns whether the final config still uses one of them. `is_supplied` is the final result
+    /// of [`ConnectOptions::supplies_credentials`].
+    fn are_used(&self, security: &SecurityConfig, is_supplied: bool) -> bool {
+        let is_kept =
+            |saved: &Password, used: &Password| saved == used && !used.reveal().is_empty();
+        is_kept(&self.password, &security.password)
+            || is_kept(&self.client_secret, &security.oauth.client_secret)
+            || (self.has_command && is_supplied)
+            || (self.token_file.is_some() && self.token_file == security.oauth.endpoint)
+    }
+}
+
+/// Returns whether `-X` or the profile sets a proxy or an address map.
+fn has_tunnel(ctx: &Context, profile: Option<&Profile>) -> bool {
+    [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP].into_iter().any(|key| {
+        let saved = profile.and_then(|profile| profile.properties.get(key)).map(String::as_str);
+        ctx.connection.property(key).or(saved).is_some_and(|value| !value.is_empty())
+    })
+}
+
+/// Applies a prefix such as `SASL_SSL://` on the brokers, in the list or in their profile. It takes
+/// precedence over the profile's and the file's properties.
+fn apply_protocol_prefix(brokers: &str, profile: Option<&Profile>, security: &mut SecurityConfig) {
+    let in_profile = profile
+        .filter(|profile| belong_to(brokers, profile))
+        .map_or("", |profile| &profile.brokers);
+    let as_written = ClientConfig::new(&format!("{brokers},{in_profile}")).security;
+    security.tls |= as_written.tls;
+    security.login |= as_written.login;
 }
 
 /// Applies the defaults of the local cluster that the brokers belong to. Returns its generated user

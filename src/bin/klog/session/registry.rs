@@ -82,6 +82,100 @@ impl Source {
     }
 }
 
+/// How the registry was selected, which decides the credentials that it may receive.
+struct Selection<'a> {
+    /// The name of what supplied the URL.
+    origin: &'a str,
+    /// Whether the URL comes from a file, the environment or a profile.
+    is_implicit: bool,
+    /// Whether the profile's credentials are withheld, because only a file or the environment names
+    /// the registry.
+    withholds_profile: bool,
+    /// The sources that apply to the registry, in rising precedence.
+    applicable: Vec<&'a Source>,
+}
+
+impl Selection<'_> {
+    /// Returns the source whose token endpoint is used.
+    fn issuer_source(&self) -> Option<&Source> {
+        self.applicable.iter().rev().find(|source| source.issuer().is_some()).copied()
+    }
+
+    fn issuer(&self) -> Option<&str> {
+        self.issuer_source()?.issuer()
+    }
+
+    /// Returns whether the client credentials of `source` were saved for another token endpoint.
+    fn has_other_issuer(&self, source: &Source) -> bool {
+        match source.issuer() {
+            Some(own) => Some(own) != self.issuer(),
+            None => {
+                source.is_profile()
+                    && self.issuer_source().is_some_and(|other| other.kind == SourceKind::File)
+            }
+        }
+    }
+
+    /// Applies the properties of each source, except for credentials that belong to another server.
+    fn apply_properties(&self, config: &mut RegistryConfig, out: Output) -> anyhow::Result<()> {
+        for source in &self.applicable {
+            let has_other_issuer = self.has_other_issuer(source);
+            let withholds = source.is_profile() && self.withholds_profile;
+            if withholds && source.properties.iter().any(|(key, _)| is_credential(key)) {
+                out.warn_once(self.withheld_message(&source.name, config));
+            }
+
+            for (key, value) in &source.properties {
+                let is_dropped =
+                    (has_other_issuer && is_oauth_client(key)) || (withholds && is_credential(key));
+                if !is_dropped {
+                    config.set(key, value).with_context(|| source.name.clone())?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the registry may not receive the brokers' SASL secret, which comes from `store`.
+    fn check_inherited_secret(
+        &self,
+        store: Option<SecretStore>,
+        config: &RegistryConfig,
+        file: &ClientFile,
+        quiet: &Context,
+    ) -> Result<(), Failure> {
+        // The profile's registry may itself have come from a file.
+        let only_file_inherits = self
+            .applicable
+            .iter()
+            .all(|source| source.kind == SourceKind::File || !source.inherits_sasl());
+        let is_unconfirmed = only_file_inherits && self.is_implicit;
+        match store {
+            Some(SecretStore::Profile) if self.withholds_profile => {
+                Err(Failure::usage(self.withheld_message("the profile", config)))
+            }
+            Some(SecretStore::Profile) if is_unconfirmed && !is_local_registry(quiet, config) => {
+                Err(Failure::usage(format!(
+                    "the credentials of the profile are not sent to {}, because only {} asks for \
+                     that; to allow it, pass -X {URL_PROPERTY}=URL",
+                    client_file::shown_servers(config.url()),
+                    file.path
+                )))
+            }
+            Some(SecretStore::LocalCluster)
+                if self.is_implicit && !is_local_registry(quiet, config) =>
+            {
+                Err(Failure::usage(self.withheld_message("the local cluster", config)))
+            }
+            Some(SecretStore::Profile | SecretStore::LocalCluster) | None => Ok(()),
+        }
+    }
+
+    fn withheld_message(&self, owner: &str, config: &RegistryConfig) -> String {
+        client_file::withheld(owner, self.origin, URL_PROPERTY, config.url())
+    }
+}
+
 /// Like [`find`], but it is an error if no registry is known.
 pub fn require(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<RegistryClient> {
     let hint = format!(
@@ -125,39 +219,18 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     if config.url().starts_with("https:") && is_local_registry(&quiet, &config) {
         trust_local_cluster(&quiet, &mut config)?;
     }
-    let withheld = |owner: &str, config: &RegistryConfig| {
-        client_file::withheld(owner, origin, URL_PROPERTY, config.url())
-    };
 
     let applicable: Vec<&Source> =
         sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
     let is_in_profile =
         applicable.iter().any(|source| source.is_profile() && source.url().is_some());
-    let only_file_inherits =
-        applicable.iter().all(|source| source.kind == SourceKind::File || !source.inherits_sasl());
-    let with_issuer = applicable.iter().rev().find(|source| source.issuer().is_some()).copied();
-    let issuer = with_issuer.and_then(Source::issuer);
-    for source in applicable {
-        // Client credentials that were saved with one token endpoint are not sent to another.
-        let has_other_issuer = match source.issuer() {
-            Some(own) => Some(own) != issuer,
-            None => {
-                source.is_profile()
-                    && with_issuer.is_some_and(|other| other.kind == SourceKind::File)
-            }
-        };
-        let withholds = source.is_profile() && is_foreign && !is_in_profile;
-        if withholds && source.properties.iter().any(|(key, _)| is_credential(key)) {
-            ctx.out.warn_once(withheld(&source.name, &config));
-        }
-
-        let is_dropped = |key: &str| {
-            (has_other_issuer && is_oauth_client(key)) || (withholds && is_credential(key))
-        };
-        for (key, value) in source.properties.iter().filter(|(key, _)| !is_dropped(key)) {
-            config.set(key, value).with_context(|| source.name.clone())?;
-        }
-    }
+    let selection = Selection {
+        origin,
+        is_implicit: with_url.is_some_and(|(_, source)| source.kind != SourceKind::CommandLine),
+        withholds_profile: is_foreign && !is_in_profile,
+        applicable,
+    };
+    selection.apply_properties(&mut config, ctx.out)?;
     if let Some((url, name)) =
         sources.iter().find_map(|source| Some((source.proxy.as_ref()?, &source.name)))
     {
@@ -166,37 +239,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
 
     if config.inherits_sasl() {
         let SessionConfig { client, options, secret_store, .. } = config::config(&quiet)?;
-        let owner = match secret_store {
-            Some(SecretStore::Profile) if is_foreign && !is_in_profile => Some("the profile"),
-            Some(SecretStore::LocalCluster)
-                if with_url.is_some_and(|(_, source)| source.kind != SourceKind::CommandLine) =>
-            {
-                if is_local_registry(&quiet, &config) {
-                    None
-                } else {
-                    Some("the local cluster")
-                }
-            }
-            Some(SecretStore::Profile | SecretStore::LocalCluster) | None => None,
-        };
-        if let Some(owner) = owner {
-            return Err(Failure::usage(withheld(owner, &config)).into());
-        }
-        // The profile's registry may itself have come from a file.
-        let is_unconfirmed = only_file_inherits
-            && with_url.is_some_and(|(_, source)| source.kind != SourceKind::CommandLine);
-        if secret_store == Some(SecretStore::Profile)
-            && is_unconfirmed
-            && !is_local_registry(&quiet, &config)
-        {
-            return Err(Failure::usage(format!(
-                "the credentials of the profile are not sent to {}, because only {} asks for \
-                 that; to allow it, pass -X {URL_PROPERTY}=URL",
-                client_file::shown_servers(config.url()),
-                file.path
-            ))
-            .into());
-        }
+        selection.check_inherited_secret(secret_store, &config, &file, &quiet)?;
         config.inherit_sasl(client.security, options);
         file.report_local_reads(
             |key| key.starts_with("sasl."),
@@ -208,7 +251,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     if sources.iter().any(|source| source.kind == SourceKind::File && source.applies_to(&config)) {
         file.report_local_reads(
             is_property,
-            &client_file::with_token_endpoint(config.url(), issuer),
+            &client_file::with_token_endpoint(config.url(), selection.issuer()),
             ctx.out,
         );
     }

@@ -83,6 +83,11 @@ impl Workload {
     fn due(&self, started: Instant, number: u64) -> Option<Instant> {
         self.rate.map(|rate| started + Duration::from_secs_f64(number as f64 / f64::from(rate)))
     }
+
+    /// Like [`Workload::due`], but returns `None` once all records are `pushed`.
+    fn next_due(&self, started: Instant, pushed: u64) -> Option<Instant> {
+        if pushed < self.count { self.due(started, pushed) } else { None }
+    }
 }
 
 /// With `-t`, rejects the flags that only describe the temporary topic or its contents.
@@ -382,10 +387,8 @@ impl Bench {
         })
     }
 
-    fn measure_latency(&mut self, workload: &Workload, out: Output) -> anyhow::Result<Measurement> {
-        let payload = payload(workload.size);
-        let started = Instant::now();
-        let (producer, mut writer, stats) = self.start_producer(started)?;
+    /// Starts a consumer that receives only the records that are produced from now on.
+    fn start_consumer_at_end(&self) -> anyhow::Result<Consumer> {
         let mut consumer = self.session.enter(|| Consumer::new(&self.session.client));
         consumer.set_retry_timeout(Some(NO_LEADER_TIMEOUT));
         let tps = self.partitions()?;
@@ -399,6 +402,15 @@ impl Bench {
                 for_each_value(event, |_| ControlFlow::Continue(()))?;
             }
         }
+        Ok(consumer)
+    }
+
+    /// Produces records at the workload's rate, and measures the time until each is consumed.
+    fn measure_latency(&mut self, workload: &Workload, out: Output) -> anyhow::Result<Measurement> {
+        let payload = payload(workload.size);
+        let started = Instant::now();
+        let (producer, mut writer, stats) = self.start_producer(started)?;
+        let mut consumer = self.start_consumer_at_end()?;
 
         let mut progress = out.progress("delivered", Some(workload.count), Unit::Records);
         let mut latencies = histogram()?;
@@ -409,19 +421,15 @@ impl Bench {
         let run_id = fastrand::u64(..).to_be_bytes();
         let pace_start = Instant::now();
         while received + lock(&stats).failed < workload.count && !self.shutdown.is_requested() {
-            let next = |pushed| {
-                if pushed < workload.count { workload.due(pace_start, pushed) } else { None }
-            };
             let before = pushed;
-            for due in (before..)
-                .map_while(next)
-                .take_while(|due| *due <= Instant::now())
-                .take(BURST_BYTES.div_ceil(workload.size))
+            let burst_end = before + BURST_BYTES.div_ceil(workload.size) as u64;
+            while pushed < burst_end
+                && let Some(due) = workload.next_due(pace_start, pushed)
+                && due <= Instant::now()
             {
                 let mut value = value_at(&payload, workload.size, pushed).to_vec();
                 let send_time = send_time(started, Some(due));
-                value[..STAMP_BYTES]
-                    .copy_from_slice([run_id, send_time.to_be_bytes()].as_flattened());
+                write_stamp(&mut value, run_id, send_time);
                 self.push((&producer, &mut writer), &value, send_time)?;
                 pushed += 1;
             }
@@ -429,15 +437,14 @@ impl Bench {
                 writer.send_now();
             }
 
-            let wait = next(pushed).map_or(Duration::from_millis(200), |due| {
-                due.saturating_duration_since(Instant::now())
-            });
+            let wait = match workload.next_due(pace_start, pushed) {
+                Some(due) => due.saturating_duration_since(Instant::now()),
+                None => Duration::from_millis(200),
+            };
             if let Some(event) = self.session.block_on(consumer.poll(wait))? {
                 for_each_value(event, |value| {
-                    if let Some(sent) = value.strip_prefix(&run_id).and_then(<[u8]>::first_chunk) {
-                        latencies.saturating_record(
-                            micros(started).saturating_sub(u64::from_be_bytes(*sent)),
-                        );
+                    if let Some(sent) = read_stamp(value, run_id) {
+                        latencies.saturating_record(micros(started).saturating_sub(sent));
                         received += 1;
                         last_record = Instant::now();
                     }
@@ -457,14 +464,11 @@ impl Bench {
         } else {
             workload.count - received.min(workload.count)
         };
-        let reason = stats.reason.or_else(|| {
-            (lost > 0).then(|| {
-                format!(
-                    "{lost} records were not received within {} s",
-                    self.receive_timeout().as_secs()
-                )
-            })
-        });
+        let mut reason = stats.reason;
+        if reason.is_none() && lost > 0 {
+            let timeout = self.receive_timeout().as_secs();
+            reason = Some(format!("{lost} records were not received within {timeout} s"));
+        }
         let seconds = pace_start.elapsed().as_secs_f64();
         Ok(Measurement {
             records: received,
@@ -637,6 +641,17 @@ fn histogram() -> anyhow::Result<Histogram<u64>> {
 fn send_time(started: Instant, due: Option<Instant>) -> u64 {
     let late = due.map_or(0, |due| micros(due + TIMER_SLACK));
     micros(started).saturating_sub(late)
+}
+
+/// Overwrites the start of `value` with the run's id and the [`send_time`].
+fn write_stamp(value: &mut [u8], run_id: [u8; 8], send_time: u64) {
+    value[..STAMP_BYTES].copy_from_slice([run_id, send_time.to_be_bytes()].as_flattened());
+}
+
+/// Returns the send time in `value`, if this run produced it.
+fn read_stamp(value: &[u8], run_id: [u8; 8]) -> Option<u64> {
+    let sent = value.strip_prefix(&run_id)?.first_chunk::<8>()?;
+    Some(u64::from_be_bytes(*sent))
 }
 
 fn micros(since: Instant) -> u64 {

@@ -1,13 +1,15 @@
 //! `klog cluster add`: adds a node to a local cluster.
 
 use klog::client::TRANSACTIONS_TOPIC;
-use klog::cluster::{Cluster, PortChoice};
+use klog::cluster::{Cluster, PortChoice, ShutdownSignals};
+use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
 
 use super::{ClusterArgs, current_exe, interruptible_by, parse_port, runtime, with_unset_hint};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
+use crate::output::Output;
 use crate::process::signals;
 
 #[derive(clap::Args)]
@@ -49,31 +51,17 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
     };
 
     let added = runtime()?.block_on(async {
-        let mut ends = signals::listen()?;
+        let mut signals = signals::listen()?;
+        let opening = Cluster::open(&home);
         let mut cluster =
-            interruptible_by(&mut ends, out, "waiting for another command", Cluster::open(&home))
-                .await?;
+            interruptible_by(&mut signals, out, "waiting for another command", opening).await?;
         let id = cluster.next_id()?;
-        let voters_count =
-            |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
         let voters_before = voters_count(&cluster);
 
         let adding = cluster.add(id, port, &program);
-        let added = interruptible_by(&mut ends, out, "starting the node", adding).await;
+        let added = interruptible_by(&mut signals, out, "starting the node", adding).await;
         if let Err(error) = added {
-            let forgotten =
-                interruptible_by(&mut ends, out, "unregistering the node", cluster.forget(id))
-                    .await;
-            if forgotten.is_err() {
-                out.warn(format!(
-                    "node {id} may still be registered; run 'klog cluster add' to start it again"
-                ));
-            } else if (voters_before, voters_count(&cluster)) == (1, 2) {
-                out.warn(
-                    "both nodes are now voters, so the cluster cannot survive the loss of either; \
-                     add a third with 'klog cluster add'",
-                );
-            }
+            undo_add(&mut cluster, id, voters_before, &mut signals, out).await;
             return Err(error);
         }
 
@@ -85,23 +73,58 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
             out.line(format!("{id}\t{address}"))?;
         }
 
-        let under_replicated = async { Ok(cluster.state().narrow_topics().await) };
-        let topics =
-            interruptible_by(&mut ends, out, "checking internal topics", under_replicated).await?;
-        for topic in topics {
-            out.warn(format!(
-                "{topic} has too few replicas to survive a node failure; run 'klog topic replicas \
-                 {topic} -r 3'"
-            ));
-            // The topic was created with a min.insync.replicas that suited fewer nodes.
-            if topic.as_str() == TRANSACTIONS_TOPIC {
-                out.warn(format!(
-                    "then run 'klog topic config set {topic} min.insync.replicas=2' to store each \
-                     commit on two nodes"
-                ));
-            }
-        }
-        Ok(())
+        check_internal_topics(&cluster, &mut signals, out).await
     });
     added.map_err(|error| with_unset_hint(error, &home, "up -d"))
+}
+
+/// Unregisters a node that did not start, and warns about what remains of the attempt.
+async fn undo_add(
+    cluster: &mut Cluster,
+    id: BrokerId,
+    voters_before: usize,
+    signals: &mut ShutdownSignals,
+    out: Output,
+) {
+    let forgotten =
+        interruptible_by(signals, out, "unregistering the node", cluster.forget(id)).await;
+    if forgotten.is_err() {
+        out.warn(format!(
+            "node {id} may still be registered; run 'klog cluster add' to start it again"
+        ));
+    } else if (voters_before, voters_count(cluster)) == (1, 2) {
+        out.warn(
+            "both nodes are now voters, so the cluster cannot survive the loss of either; \
+             add a third with 'klog cluster add'",
+        );
+    }
+}
+
+/// Warns about internal topics whose replication factor is too low for the larger cluster.
+async fn check_internal_topics(
+    cluster: &Cluster,
+    signals: &mut ShutdownSignals,
+    out: Output,
+) -> anyhow::Result<()> {
+    let under_replicated = async { Ok(cluster.state().narrow_topics().await) };
+    let topics =
+        interruptible_by(signals, out, "checking internal topics", under_replicated).await?;
+    for topic in topics {
+        out.warn(format!(
+            "{topic} has too few replicas to survive a node failure; run 'klog topic replicas \
+             {topic} -r 3'"
+        ));
+        // The topic was created with a min.insync.replicas that suited fewer nodes.
+        if topic.as_str() == TRANSACTIONS_TOPIC {
+            out.warn(format!(
+                "then run 'klog topic config set {topic} min.insync.replicas=2' to store each \
+                 commit on two nodes"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn voters_count(cluster: &Cluster) -> usize {
+    cluster.state().nodes.iter().filter(|node| node.voter).count()
 }

@@ -1,5 +1,6 @@
 //! `klog cluster restart`: restarts nodes together or one at a time.
 
+use std::path::Path;
 use std::time::Duration;
 
 use klog::cluster::{Cluster, ClusterError, ClusterState, Readiness, ShutdownSignals, State};
@@ -56,14 +57,14 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "nodes");
 
     runtime()?.block_on(async {
-        let mut ends = signals::listen()?;
+        let mut signals = signals::listen()?;
         let opening = async {
             let mut cluster = Cluster::open(&home).await?;
             cluster.settle().await?;
             Ok(cluster)
         };
         let mut cluster =
-            interruptible_by(&mut ends, out, "waiting for another command", opening).await?;
+            interruptible_by(&mut signals, out, "waiting for another command", opening).await?;
 
         if ids.is_empty() && services.is_empty() {
             ids = cluster.state().ids();
@@ -75,35 +76,14 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
         let batches =
             if rolling { rolling_batches(cluster.state(), &ids)? } else { vec![ids.clone()] };
         for ids in batches {
-            let label = format!("restarting {}", format_nodes(&ids));
-            let is_alive =
-                |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
-            let were_alive: Vec<BrokerId> = ids.iter().copied().filter(is_alive).collect();
-            let restarting = cluster.restart(&ids, &program);
-            let restarted = interruptible_by(&mut ends, out, &label, restarting).await;
-            let (stopped, readiness) = match restarted {
-                Ok(restarted) => restarted,
-                Err(error) => {
-                    // Try to bring the stopped nodes back. The original error is reported, so a
-                    // second failure is ignored.
-                    let back = cluster.bring_back(&were_alive, &program);
-                    interruptible_by(&mut ends, out, "starting the stopped nodes again", back)
-                        .await
-                        .unwrap_or_default();
-                    return Err(with_unset_hint(error, &home, "up -d"));
-                }
-            };
-
-            for stopped in stopped.iter().filter(|stopped| stopped.killed) {
-                out.warn(format!("node {} did not stop and was killed", stopped.id));
-            }
-            warn_if_not_ready(readiness, out);
+            let restarted = restart_batch(&mut cluster, &ids, &program, &mut signals, out).await;
+            let readiness = restarted.map_err(|error| with_unset_hint(error, &home, "up -d"))?;
             all_ready &= readiness == Readiness::TakesRecords;
             for id in ids {
                 report.add(ProcessRow::node(id, "running"));
             }
             if rolling {
-                wait_until_replicated(&mut cluster, &mut ends, out).await?;
+                wait_until_replicated(&mut cluster, &mut signals, out).await?;
             }
         }
 
@@ -112,18 +92,52 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
                 check_leaders(cluster.state(), &ids, out).await;
                 Ok(())
             };
-            interruptible_by(&mut ends, out, "checking partition leaders", checking).await?;
+            interruptible_by(&mut signals, out, "checking partition leaders", checking).await?;
         }
 
         let restarting = async {
             cluster.stop_services(&services).await;
             cluster.start_services(&services, &program).await
         };
-        interruptible_by(&mut ends, out, "restarting the services", restarting).await?;
+        interruptible_by(&mut signals, out, "restarting the services", restarting).await?;
         services::report(&mut report, &home, &services);
         anyhow::Ok(())
     })?;
     report.finish()
+}
+
+/// Restarts some nodes together. If that fails, starts those that were running again.
+async fn restart_batch(
+    cluster: &mut Cluster,
+    ids: &[BrokerId],
+    program: &Path,
+    signals: &mut ShutdownSignals,
+    out: Output,
+) -> anyhow::Result<Readiness> {
+    let label = format!("restarting {}", format_nodes(ids));
+    let is_alive =
+        |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
+    let were_alive: Vec<BrokerId> = ids.iter().copied().filter(is_alive).collect();
+    let restarting = cluster.restart(ids, program);
+    let restarted = interruptible_by(signals, out, &label, restarting).await;
+    let (stopped, readiness) = match restarted {
+        Ok(restarted) => restarted,
+        Err(error) => {
+            // Try to bring the stopped nodes back. The original error is reported, so a second
+            // failure is ignored.
+            let back = cluster.bring_back(&were_alive, program);
+            interruptible_by(signals, out, "starting the stopped nodes again", back)
+                .await
+                .unwrap_or_default();
+            return Err(error);
+        }
+    };
+
+    for stopped in stopped.iter().filter(|stopped| stopped.killed) {
+        out.warn(format!("node {} did not stop and was killed", stopped.id));
+    }
+    warn_if_not_ready(readiness, out);
+    Ok(readiness)
 }
 
 /// Returns the batches of a rolling restart: first all nodes that are not running, then each
@@ -153,12 +167,12 @@ fn rolling_batches(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<Bro
 /// Waits until every partition has all its replicas in sync.
 async fn wait_until_replicated(
     cluster: &mut Cluster,
-    ends: &mut ShutdownSignals,
+    signals: &mut ShutdownSignals,
     out: Output,
 ) -> anyhow::Result<()> {
     let replicated = async { Ok(cluster.until_replicated(REPLICATION_TIMEOUT).await) };
     let label = "waiting for all replicas to rejoin the ISR";
-    let outcome = interruptible_by(ends, out, label, replicated).await?;
+    let outcome = interruptible_by(signals, out, label, replicated).await?;
     let Err(last) = outcome else {
         return Ok(());
     };

@@ -5,7 +5,7 @@ mod hold;
 use std::ffi::OsString;
 
 use klog::cluster::{
-    self, CommandOutcome, DescribedNode, Died, Environment, NODES_DEFAULT, Plan, PortChoice,
+    self, CommandOutcome, DescribedNode, Died, Environment, Home, NODES_DEFAULT, Plan, PortChoice,
     ShutdownSignal, State, TemporaryCluster, Topic, numbered,
 };
 use klog::types::{BrokerId, TopicName};
@@ -99,26 +99,8 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 
     let (description, environment) = args.definition.load(out)?;
-    let default_count = if args.hold { 1 } else { NODES_DEFAULT };
-    let mut nodes =
-        args.nodes.map(numbered).or(description.nodes).unwrap_or_else(|| numbered(default_count));
-    // Concurrent runs may share the file.
-    for node in &mut nodes {
-        node.port = None;
-    }
-    if let Some(first_id) = args.first_node_id {
-        renumber(&mut nodes, first_id)?;
-    }
-    let mut topics = description.topics;
-    for topic in args.topic {
-        match topics.iter_mut().find(|known| known.name == topic.name) {
-            Some(known) => {
-                known.partitions = topic.partitions.or(known.partitions);
-                known.replicas = topic.replicas.or(known.replicas);
-            }
-            None => topics.push(topic),
-        }
-    }
+    let nodes = plan_nodes(&args, description.nodes)?;
+    let topics = merge_topics(description.topics, args.topic);
 
     let temporary = TemporaryCluster::new()?;
     let plan = temporary.plan(
@@ -130,18 +112,7 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     warn_ignored_configs(&plan, out);
     let ended = runtime()?.block_on(run_command(&plan, &environment, argv, out))?;
 
-    let dead_services: Vec<_> =
-        plan.home.services().into_iter().filter(|status| status.state == State::Died).collect();
-    for status in &dead_services {
-        out.warn(
-            format!(
-                "the {} died while the command was running\n{}",
-                status.service,
-                status.log_tail()
-            )
-            .trim_end(),
-        );
-    }
+    let has_dead_service = warn_dead_services(&plan.home, out);
     drop(temporary);
 
     if ended.code != ShutdownSignal::Interrupt.code() {
@@ -150,10 +121,59 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     match ended.code {
         // Fail even though the command succeeded, because it ran against a degraded cluster.
-        0 if !ended.died.is_empty() || !dead_services.is_empty() => Err(SilentExit(FAILED).into()),
+        0 if !ended.died.is_empty() || has_dead_service => Err(SilentExit(FAILED).into()),
         0 => Ok(()),
         code => Err(SilentExit(code).into()),
     }
+}
+
+/// Returns the nodes to start, from the flags or else from the file.
+fn plan_nodes(
+    args: &RunArgs,
+    from_file: Option<Vec<DescribedNode>>,
+) -> Result<Vec<DescribedNode>, Failure> {
+    let default_count = if args.hold { 1 } else { NODES_DEFAULT };
+    let mut nodes =
+        args.nodes.map(numbered).or(from_file).unwrap_or_else(|| numbered(default_count));
+    // Concurrent runs may share the file.
+    for node in &mut nodes {
+        node.port = None;
+    }
+    if let Some(first_id) = args.first_node_id {
+        renumber(&mut nodes, first_id)?;
+    }
+    Ok(nodes)
+}
+
+/// Adds the topics of `--topic` to those of the file. The numbers in a flag override the file's.
+fn merge_topics(mut topics: Vec<Topic>, from_flags: Vec<Topic>) -> Vec<Topic> {
+    for topic in from_flags {
+        match topics.iter_mut().find(|known| known.name == topic.name) {
+            Some(known) => {
+                known.partitions = topic.partitions.or(known.partitions);
+                known.replicas = topic.replicas.or(known.replicas);
+            }
+            None => topics.push(topic),
+        }
+    }
+    topics
+}
+
+/// Warns about each service that died, and returns whether any did.
+fn warn_dead_services(home: &Home, out: Output) -> bool {
+    let mut has_died = false;
+    for status in home.services() {
+        if status.state == State::Died {
+            has_died = true;
+            let message = format!(
+                "the {} died while the command was running\n{}",
+                status.service,
+                status.log_tail()
+            );
+            out.warn(message.trim_end());
+        }
+    }
+    has_died
 }
 
 /// Starts the cluster and runs `argv`. Without a command, holds the cluster for the parent process.
@@ -163,9 +183,9 @@ async fn run_command(
     argv: &[OsString],
     out: Output,
 ) -> anyhow::Result<CommandOutcome> {
-    let mut ends = signals::listen()?;
-    let up =
-        interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(environment)).await?;
+    let mut signals = signals::listen()?;
+    let up = interruptible_by(&mut signals, out, "starting the nodes", plan.up_with(environment))
+        .await?;
     let state = up.cluster.state().clone();
     // Release the cluster's lock, so that the command can change it.
     drop(up);
@@ -181,9 +201,9 @@ async fn run_command(
         ))
     };
     if argv.is_empty() {
-        return hold::hold(&plan.home, &state, &mut ends, out, &died).await;
+        return hold::hold(&plan.home, &state, &mut signals, out, &died).await;
     }
-    let ended = cluster::run(&plan.home, &state, &plan.program, argv, &mut ends, died).await;
+    let ended = cluster::run(&plan.home, &state, &plan.program, argv, &mut signals, died).await;
     ended.map_err(|error| {
         let name = argv.first().map(|word| word.to_string_lossy()).unwrap_or_default();
         Failure::failed("command", format!("cannot run {name}: {error}")).into()

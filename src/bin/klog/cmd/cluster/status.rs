@@ -194,12 +194,7 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
         return Ok(());
     }
 
-    // The data directory makes lines long, so it needs -v.
-    let columns = if out.verbose { NodeRow::HEADERS.len() } else { NodeRow::HEADERS.len() - 1 };
-    let rows = nodes.iter().map(NodeRow::cells).chain(home.services().into_iter().map(service_row));
-    let rows = rows.map(|row| row.into_iter().take(columns).collect()).collect::<Vec<_>>();
-    out.table(&NodeRow::HEADERS[..columns], &rows)?;
-
+    print_table(&nodes, home, out)?;
     services::note_access(state, out);
     for listener in state.nodes.iter().flat_map(|node| state.published_listeners(node)) {
         out.info(format!(
@@ -217,7 +212,21 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
             ));
         }
     }
+    print_health(status, out);
+    Ok(())
+}
 
+/// Prints a row for each node and each service.
+fn print_table(nodes: &[NodeRow<'_>], home: &Home, out: Output) -> io::Result<()> {
+    // The data directory makes lines long, so it needs -v.
+    let columns = if out.verbose { NodeRow::HEADERS.len() } else { NodeRow::HEADERS.len() - 1 };
+    let rows = nodes.iter().map(NodeRow::cells).chain(home.services().into_iter().map(service_row));
+    let rows = rows.map(|row| row.into_iter().take(columns).collect()).collect::<Vec<_>>();
+    out.table(&NodeRow::HEADERS[..columns], &rows)
+}
+
+/// Prints the partition counts, and warns if there is no controller or no node responds.
+fn print_health(status: &Status, out: Output) {
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
         let offline =
             if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
@@ -240,7 +249,6 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
              'klog cluster logs'",
         );
     }
-    Ok(())
 }
 
 /// Formats the state column: the process state and any network faults.

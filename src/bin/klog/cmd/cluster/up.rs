@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klog::cluster::{
-    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Home, Plan, PortChoice,
-    Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
+    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Environment, Home, Plan,
+    PortChoice, Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
 };
 use klog::config::{self, ConfigError};
 use klog::toolkit::topic_config::lower_defaults;
@@ -183,40 +183,14 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
 
     warn_ignored_configs(&plan, out);
     let saved_state = plan.home.read().ok().flatten();
-    if let Some(saved_state) = &saved_state {
-        confirm_lower_retention(saved_state, &plan, args.yes, out)?;
-    } else if plan.reverts_to_default_configs() {
-        let question = "The cluster has lost its state file with its configs, and the default \
-             retention may delete its records. Continue?";
-        out.confirm(question, args.yes).map_err(|failure| {
-            failure.hint("pass the configs again with --set or -f, or use -y to confirm")
-        })?;
-    }
+    confirm_config_loss(saved_state.as_ref(), &plan, args.yes, out)?;
     let detach = args.detach;
     let has_lost_state = plan.home.exists() && plan.home.read().is_ok_and(|state| state.is_none());
     runtime()?.block_on(async {
-        let mut ends = signals::listen()?;
+        let mut signals = signals::listen()?;
         let start_time = Instant::now();
         let retry_command = if detach { "up -d" } else { "up" };
-        let mut up =
-            interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(&environment))
-                .await
-                .map_err(|error| {
-                    // A file replaces the saved configs.
-                    if plan.anew {
-                        error
-                    } else {
-                        with_unset_hint(error, &plan.home, retry_command)
-                    }
-                })?;
-
-        if !up.outdated.is_empty() {
-            let label = format!("restarting {}", format_nodes(&up.outdated));
-            let restart = up.cluster.restart(&up.outdated, &plan.program);
-            interruptible_by(&mut ends, out, &label, restart)
-                .await
-                .map_err(|error| with_unset_hint(error, &plan.home, retry_command))?;
-        }
+        let up = start_nodes(&plan, &environment, retry_command, &mut signals, out).await?;
 
         if let Some(summary) = &mut summary {
             summary.set_addresses(&plan.home, up.cluster.state());
@@ -240,25 +214,77 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             warn_dropped_configs(saved_state, &plan, out);
         }
 
-        if let StartOutcome::Started { ids, readiness: Readiness::TakesRecords } = &up.came {
-            nodes::check_leaders(&state, ids, out).await;
-        }
-        let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
-        if all_run && matches!(up.came, StartOutcome::Already { .. }) {
-            warn_unresponsive(&state, out).await;
-        }
-        if all_run && !plan.topics.is_empty() {
-            compare_topics(&state, &plan.topics, out).await;
-        }
+        check_started(&up.came, &state, &plan, out).await;
 
         // Release the cluster's lock, so that `klog cluster kill` and others can change it.
         drop(up);
         if detach {
             Ok(())
         } else {
-            run_in_foreground(&plan.home, &state, summary.as_ref(), ends, out).await
+            run_in_foreground(&plan.home, &state, summary.as_ref(), signals, out).await
         }
     })
+}
+
+/// Asks before a start whose broker configs may delete existing records.
+fn confirm_config_loss(
+    saved_state: Option<&ClusterState>,
+    plan: &Plan,
+    yes: bool,
+    out: Output,
+) -> Result<(), Failure> {
+    if let Some(saved_state) = saved_state {
+        confirm_lower_retention(saved_state, plan, yes, out)?;
+    } else if plan.reverts_to_default_configs() {
+        let question = "The cluster has lost its state file with its configs, and the default \
+             retention may delete its records. Continue?";
+        out.confirm(question, yes).map_err(|failure| {
+            failure.hint("pass the configs again with --set or -f, or use -y to confirm")
+        })?;
+    }
+    Ok(())
+}
+
+/// Starts the stopped nodes, and restarts those whose configs have changed. `retry_command` is the
+/// subcommand to suggest after a failure.
+async fn start_nodes(
+    plan: &Plan,
+    environment: &Environment,
+    retry_command: &str,
+    signals: &mut ShutdownSignals,
+    out: Output,
+) -> anyhow::Result<Up> {
+    let started =
+        interruptible_by(signals, out, "starting the nodes", plan.up_with(environment)).await;
+    let mut up = match started {
+        Ok(up) => up,
+        // A file replaces the saved configs.
+        Err(error) if plan.anew => return Err(error),
+        Err(error) => return Err(with_unset_hint(error, &plan.home, retry_command)),
+    };
+
+    if !up.outdated.is_empty() {
+        let label = format!("restarting {}", format_nodes(&up.outdated));
+        let restart = up.cluster.restart(&up.outdated, &plan.program);
+        interruptible_by(signals, out, &label, restart)
+            .await
+            .map_err(|error| with_unset_hint(error, &plan.home, retry_command))?;
+    }
+    Ok(up)
+}
+
+/// Checks the leaders and the nodes of a cluster that is up, and compares its topics with the plan.
+async fn check_started(outcome: &StartOutcome, state: &ClusterState, plan: &Plan, out: Output) {
+    if let StartOutcome::Started { ids, readiness: Readiness::TakesRecords } = outcome {
+        nodes::check_leaders(state, ids, out).await;
+    }
+    let all_run = state.nodes.iter().all(|node| node.state() == cluster::State::Running);
+    if all_run && matches!(outcome, StartOutcome::Already { .. }) {
+        warn_unresponsive(state, out).await;
+    }
+    if all_run && !plan.topics.is_empty() {
+        compare_topics(state, &plan.topics, out).await;
+    }
 }
 
 fn plan(
@@ -267,28 +293,7 @@ fn plan(
     compose: Option<&Summary>,
     out: Output,
 ) -> anyhow::Result<Plan> {
-    let from_environment = cluster::named_by_environment();
-    let named = merge_names(args.cluster.as_deref(), args.name.as_deref())?;
-    let named = named.map(str::to_owned).or(description.name);
-    let name = match (named, from_environment) {
-        // All other subcommands would still select that cluster instead of the new one.
-        (None, Some(dir)) if dir.contains('/') => {
-            let failure = Failure::usage(format!(
-                "{} points to the cluster in {dir}, as it does inside 'klog cluster run'",
-                cluster::VARIABLE
-            ));
-            return Err(failure
-                .hint(
-                    "start one of its nodes with 'klog cluster start N', or create another \
-                     cluster with 'klog cluster up NAME'",
-                )
-                .into());
-        }
-        (named, from_environment) => {
-            named.or(from_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned())
-        }
-    };
-
+    let name = cluster_name(args, description.name.take())?;
     let home = Home::named(&name).map_err(|error| match compose {
         Some(_) if matches!(error, cluster::ClusterError::Name { .. }) => {
             Failure::from(error).hint("choose one with --name")
@@ -307,31 +312,17 @@ fn plan(
 
     out.hints.set_local_cluster(&home, Some(&name), default_brokers);
     let unset = validate_unset(&args.unset, &home)?;
-    // ACLs in a file imply the authorizer, but removing them from the file must not allow
-    // everything.
     let saved = home.read().ok().flatten();
     if compose.is_none()
-        && let Some(saved) = saved
-        && let Some((key, class)) = saved.settings.get_key_value("authorizer.class.name")
+        && let Some(saved) = &saved
     {
-        description.settings.entry(key.clone()).or_insert_with(|| class.clone());
-        // Without SASL, these are the only way in.
-        if saved.options().sasl.is_none()
-            && let Some((key, users)) = saved.settings.get_key_value("super.users")
-        {
-            description.settings.entry(key.clone()).or_insert_with(|| users.clone());
-        }
+        keep_authorizer(saved, &mut description.settings);
     }
     // `--unset` overrides the file.
-    for settings in description
-        .nodes
-        .iter_mut()
-        .flatten()
-        .map(|node| &mut node.settings)
-        .chain([&mut description.settings])
-    {
-        settings.retain(|key, _| !unset.contains(key));
+    for node in description.nodes.iter_mut().flatten() {
+        node.settings.retain(|key, _| !unset.contains(key));
     }
+    description.settings.retain(|key, _| !unset.contains(key));
 
     Ok(Plan {
         home,
@@ -346,6 +337,42 @@ fn plan(
         topics: description.topics,
         owner: None,
     })
+}
+
+/// Takes the name from the first of: the arguments, the file, `KLOG_CLUSTER`, the default.
+fn cluster_name(args: &UpArgs, from_file: Option<String>) -> Result<String, Failure> {
+    let named = merge_names(args.cluster.as_deref(), args.name.as_deref())?;
+    if let Some(name) = named.map(str::to_owned).or(from_file) {
+        return Ok(name);
+    }
+    match cluster::named_by_environment() {
+        // All other subcommands would still select that cluster instead of the new one.
+        Some(dir) if dir.contains('/') => {
+            let failure = Failure::usage(format!(
+                "{} points to the cluster in {dir}, as it does inside 'klog cluster run'",
+                cluster::VARIABLE
+            ));
+            Err(failure.hint(
+                "start one of its nodes with 'klog cluster start N', or create another cluster \
+                 with 'klog cluster up NAME'",
+            ))
+        }
+        Some(name) => Ok(name),
+        None => Ok(DEFAULT_NAME.to_owned()),
+    }
+}
+
+/// Adds the saved authorizer to `configs`. ACLs in a file imply the authorizer, but removing them
+/// from the file must not allow everything.
+fn keep_authorizer(saved: &ClusterState, configs: &mut BTreeMap<String, String>) {
+    let Some((key, class)) = saved.settings.get_key_value("authorizer.class.name") else { return };
+    configs.entry(key.clone()).or_insert_with(|| class.clone());
+    // Without SASL, these are the only way in.
+    if saved.options().sasl.is_none()
+        && let Some((key, users)) = saved.settings.get_key_value("super.users")
+    {
+        configs.entry(key.clone()).or_insert_with(|| users.clone());
+    }
 }
 
 /// Lists the saved configs that the file removes. A file that was written for `klog topic apply`
@@ -562,7 +589,7 @@ async fn run_in_foreground(
     home: &Home,
     state: &ClusterState,
     summary: Option<&Summary>,
-    mut ends: ShutdownSignals,
+    mut signals: ShutdownSignals,
     out: Output,
 ) -> anyhow::Result<()> {
     let draws = io::stdout().is_terminal() && !out.json && !out.quiet;
@@ -575,7 +602,7 @@ async fn run_in_foreground(
     let mut next = tokio::time::interval(REDRAW_INTERVAL);
     loop {
         tokio::select! {
-            _ = ends.next() => return down(home, ends, out).await,
+            _ = signals.next() => return down(home, signals, out).await,
             changes = watch.changes() => {
                 for change in &changes {
                     print_change(change, out);
@@ -585,7 +612,7 @@ async fn run_in_foreground(
                 }
                 recent.drain(..recent.len().saturating_sub(MAX_RECENT_EVENTS));
                 tokio::select! {
-                    _ = ends.next() => return down(home, ends, out).await,
+                    _ = signals.next() => return down(home, signals, out).await,
                     is_down = is_down(home) => if is_down {
                         out.info(format!("cluster '{}' was stopped", home.name()));
                         return Ok(());
@@ -650,7 +677,7 @@ fn describe_change(change: &Change) -> String {
 }
 
 /// Stops all nodes gracefully. A second signal kills them.
-async fn down(home: &Home, mut ends: ShutdownSignals, out: Output) -> anyhow::Result<()> {
+async fn down(home: &Home, mut signals: ShutdownSignals, out: Output) -> anyhow::Result<()> {
     out.info("stopping the nodes; press Ctrl-C again to kill them");
     let stop = async { Cluster::open(home).await?.down().await };
     tokio::select! {
@@ -660,7 +687,7 @@ async fn down(home: &Home, mut ends: ShutdownSignals, out: Output) -> anyhow::Re
             }
             Ok(())
         }
-        _ = ends.next() => {
+        _ = signals.next() => {
             cluster::kill_all(home)?;
             Err(SilentExit(130).into())
         }

@@ -79,6 +79,7 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let mut described = session.block_on(admin.describe_groups(&[group.to_owned()]))?;
+    // Only a dry run needs the members, so only it fails if the group cannot be described.
     let info = described.pop().map(|(_, info)| info).transpose();
     let share = info.iter().flatten().find(|info| info.kind == GroupKind::Share).cloned();
     let is_share = share.is_some();

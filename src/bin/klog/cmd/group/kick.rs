@@ -1,6 +1,6 @@
 //! `klog group kick`: removes members from a group.
 
-use klog::client::{GroupKind, GroupMember};
+use klog::client::{Admin, GroupKind, GroupMember};
 use klog::toolkit::groups::DEAD;
 use serde::Serialize;
 
@@ -89,27 +89,8 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
-    let mut members = Vec::new();
-    for (_, info) in session.block_on(admin.describe_groups(&[group.to_owned()]))? {
-        let info = info?;
-        if info.state == DEAD {
-            return Err(unknown(group).into());
-        }
-        if info.members_count().is_none()
-            || (info.kind == GroupKind::Share && !info.members.is_empty())
-        {
-            let message =
-                format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
-            return Err(Failure::failed("group_type", message)
-                .hint("stop the application instead")
-                .into());
-        }
-        members.extend(info.members);
-    }
+    let mut members = describe_members(&session, &admin, group)?;
 
-    let has_name = |member: &GroupMember, name: &str| {
-        member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name)
-    };
     let mut report = Report::new(out, "members");
     for name in names.iter().filter(|name| !members.iter().any(|member| has_name(member, name))) {
         let failure =
@@ -144,4 +125,35 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()
+}
+
+/// Returns the members of a group. Fails if it does not exist, or its members cannot be removed.
+fn describe_members(
+    session: &Session,
+    admin: &Admin,
+    group: &str,
+) -> anyhow::Result<Vec<GroupMember>> {
+    let mut members = Vec::new();
+    for (_, info) in session.block_on(admin.describe_groups(&[group.to_owned()]))? {
+        let info = info?;
+        if info.state == DEAD {
+            return Err(unknown(group).into());
+        }
+        if info.members_count().is_none()
+            || (info.kind == GroupKind::Share && !info.members.is_empty())
+        {
+            let message =
+                format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
+            return Err(Failure::failed("group_type", message)
+                .hint("stop the application instead")
+                .into());
+        }
+        members.extend(info.members);
+    }
+    Ok(members)
+}
+
+/// Returns whether `name` is the member id, client id or group instance id of `member`.
+fn has_name(member: &GroupMember, name: &str) -> bool {
+    member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name)
 }

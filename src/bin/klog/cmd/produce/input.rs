@@ -157,7 +157,7 @@ fn read_source(
     let mut feeder =
         Feeder { framing, parser, sink, tracker, stats, progress, run, read: 0, parsed_len: 0 };
     loop {
-        let Feeder { parser, sink, stats, read, .. } = &mut feeder;
+        let sink = &mut *feeder.sink;
         sink.wait_for_reader(source.shutdown());
         let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
             Ok(filled) => filled,
@@ -167,31 +167,19 @@ fn read_source(
         };
         sink.check()?;
 
-        if *read == 0 && source.is_avro() {
-            if let Err(reason) = parser.expect_avro_records() {
-                return Ok(Some(Failure::failed("bad_input", reason).into()));
-            }
-            if sink.value_schema().is_none() {
-                stats.warn_once([AVRO_AS_JSON], out);
-            }
+        if feeder.read == 0
+            && let Err(failure) = feeder.check_start(source, out)
+        {
+            return Ok(Some(failure.into()));
         }
-        if *read == 0 {
-            stats.warn_once(framing.encoding_warning(source.bytes()), out);
-        }
-
         let stop = feeder.feed_buffer(source, filled == FillResult::End)?;
-        let Feeder { parser, sink, stats, progress, read, parsed_len, .. } = &mut feeder;
-        *read += *parsed_len as u64;
-        stats.bytes += *parsed_len as u64;
-        source.consume(std::mem::take(parsed_len));
-        progress.set(source.position(*read));
-        stats.warn_once(parser.warnings(), out);
+        feeder.consume_parsed(source, out);
 
         match stop {
             Stop::NeedsInput => (),
             Stop::Unreadable(failure) => return Ok(Some(failure.into())),
             Stop::Signal => {
-                stats.is_incomplete |= !source.bytes().is_empty();
+                feeder.stats.is_incomplete |= !source.bytes().is_empty();
                 if filled != FillResult::End {
                     filled = FillResult::Interrupted;
                 }
@@ -199,31 +187,16 @@ fn read_source(
         }
         match filled {
             FillResult::More if source.bytes().len() >= bytes_max => {
-                stats.records += 1;
-                return Ok(Some(
-                    record_too_long(
-                        framing,
-                        stats.records,
-                        source.bytes().len(),
-                        sink.record_bytes_max(),
-                    )
-                    .into(),
-                ));
+                feeder.stats.records += 1;
+                let number = feeder.stats.records;
+                let limit = feeder.sink.record_bytes_max();
+                let failure = record_too_long(framing, number, source.bytes().len(), limit);
+                return Ok(Some(failure.into()));
             }
             FillResult::More => {}
             FillResult::End => break,
             FillResult::Interrupted => {
-                // Clear the progress bar first, because it cannot be erased once a message is
-                // printed below it.
-                progress.clear();
-                stats.is_interrupted = true;
-                let left = source.bytes().len();
-                // If the input is already incomplete, the remainder includes complete records.
-                if left > 0 && !stats.is_incomplete {
-                    out.info(format!("discarded {left} bytes of an incomplete record"));
-                }
-                stats.is_incomplete |=
-                    left > 0 || matches!(framing, Framing::Whole) || source.has_more();
+                feeder.on_interrupt(source, out);
                 break;
             }
         }
@@ -255,6 +228,46 @@ enum Stop {
 }
 
 impl Feeder<'_, '_> {
+    /// Adapts the parser to the first bytes of the source, and warns about their format.
+    fn check_start(&mut self, source: &Source<'_>, out: Output) -> Result<(), Failure> {
+        if source.is_avro() {
+            self.parser
+                .expect_avro_records()
+                .map_err(|reason| Failure::failed("bad_input", reason))?;
+            if self.sink.value_schema().is_none() {
+                self.stats.warn_once([AVRO_AS_JSON], out);
+            }
+        }
+        self.stats.warn_once(self.framing.encoding_warning(source.bytes()), out);
+        Ok(())
+    }
+
+    /// Removes the parsed bytes from the buffer, and shows the progress and the parser's warnings.
+    fn consume_parsed(&mut self, source: &mut Source<'_>, out: Output) {
+        let parsed_len = std::mem::take(&mut self.parsed_len);
+        self.read += parsed_len as u64;
+        self.stats.bytes += parsed_len as u64;
+        source.consume(parsed_len);
+        self.progress.set(source.position(self.read));
+        self.stats.warn_once(self.parser.warnings(), out);
+    }
+
+    /// Records that a signal stopped the reading, and whether input remained.
+    fn on_interrupt(&mut self, source: &Source<'_>, out: Output) {
+        // Clear the progress bar first, because it cannot be erased once a message is printed below
+        // it.
+        self.progress.clear();
+        self.stats.is_interrupted = true;
+        let left = source.bytes().len();
+        // If the input is already incomplete, the remainder includes complete records.
+        if left > 0 && !self.stats.is_incomplete {
+            out.info(format!("discarded {left} bytes of an incomplete record"));
+        }
+        self.stats.is_incomplete |=
+            left > 0 || matches!(self.framing, Framing::Whole) || source.has_more();
+    }
+
+    /// Handles the complete records in the buffer. A large buffer is parsed on several threads.
     fn feed_buffer(&mut self, source: &Source<'_>, at_end: bool) -> anyhow::Result<Stop> {
         let bytes = &source.bytes()[..source.bytes().len().min(PARALLEL_BYTES_MAX)];
         let threads_count = threads_count().min(bytes.len() / PIECE_BYTES);
@@ -332,12 +345,8 @@ impl Feeder<'_, '_> {
                 Ok(ParseStep::Padding(consumed)) => *parsed_len += consumed,
                 Ok(ParseStep::More) => return Ok(Some(Stop::NeedsInput)),
                 Err(InputError { reason, consumed: Some(consumed) }) => {
-                    // A CSV row includes the line breaks before it.
-                    let start = rest[..consumed]
-                        .iter()
-                        .take_while(|byte| framing.is_text() && b"\r\n".contains(byte))
-                        .count();
-                    tracker.reject_input(count_record(), &rest[start..consumed], &reason);
+                    let input = without_leading_line_breaks(framing, &rest[..consumed]);
+                    tracker.reject_input(count_record(), input, &reason);
                     *parsed_len += consumed;
                 }
                 Err(InputError { reason, consumed: None }) => {
@@ -362,6 +371,15 @@ impl Feeder<'_, '_> {
         }
         Ok(None)
     }
+}
+
+/// Returns the text of a rejected record. A CSV row includes the line breaks before it.
+pub(super) fn without_leading_line_breaks<'i>(framing: &Framing, input: &'i [u8]) -> &'i [u8] {
+    if !framing.is_text() {
+        return input;
+    }
+    let start = input.iter().take_while(|byte| b"\r\n".contains(byte)).count();
+    &input[start..]
 }
 
 /// Returns how far to search for the end of a record. One that is only slightly too large should

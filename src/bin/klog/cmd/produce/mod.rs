@@ -30,7 +30,7 @@ use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::{count_of, format_size};
 use crate::process::signals::Shutdown;
-use crate::session::{self, CommandProperties, Session};
+use crate::session::{self, CommandProperties, Session, SessionConfig};
 use command::ProduceArgs;
 pub use command::command;
 use encoding::RecordEncoder;
@@ -70,23 +70,7 @@ struct Summary {
 fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let options = Options::new(args, out.json)?;
-    // Apply the flags both before and after `-X`. Whether `enable.idempotence=true` is valid
-    // depends on `--acks`, not on the profile's `acks`.
-    let mut required: Vec<(&str, &str)> =
-        options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
-    if options.txn.is_some() {
-        required.extend(TRANSACTION_PROPERTIES);
-    }
-    let mut config =
-        session::config_with(ctx, CommandProperties { defaults: DEFAULTS, required: &required })?;
-    for (key, value) in &options.properties {
-        config.client.set(key, value)?;
-    }
-    if options.report.is_some() && config.client.producer.acks == Acks::None {
-        return Err(Failure::usage("brokers do not return offsets with acks=0")
-            .hint("--report needs --acks 1 or all")
-            .into());
-    }
+    let config = client_config(&options, ctx)?;
     for warning in options.warnings() {
         out.info(warning);
     }
@@ -101,25 +85,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
 
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = Shutdown::install_fd(out)?;
-    session.enter(|| {
-        tokio::spawn(warn_when_stalled(
-            session.client.clone(),
-            sink.setback(),
-            tracker.clone(),
-            out,
-        ))
-    });
-    // A transaction cannot outlive its topic.
-    if options.txn.is_none() {
-        session.enter(|| {
-            tokio::spawn(deleted_topics::create_again(
-                session.client.clone(),
-                sink.setback(),
-                options.create.clone(),
-                out,
-            ))
-        });
-    }
+    spawn_monitors(&session, &options, &sink, &tracker, out);
 
     let started = Instant::now();
     let mut stats = InputStats::default();
@@ -170,6 +136,47 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     written?;
     if tracker.is_clean() && is_stdout_ok { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+}
+
+/// Builds the client config, including the properties that flags set.
+fn client_config(options: &Options, ctx: &Context) -> anyhow::Result<SessionConfig> {
+    // Apply the flags both before and after `-X`. Whether `enable.idempotence=true` is valid
+    // depends on `--acks`, not on the profile's `acks`.
+    let mut required: Vec<(&str, &str)> =
+        options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
+    if options.txn.is_some() {
+        required.extend(TRANSACTION_PROPERTIES);
+    }
+    let mut config =
+        session::config_with(ctx, CommandProperties { defaults: DEFAULTS, required: &required })?;
+    for (key, value) in &options.properties {
+        config.client.set(key, value)?;
+    }
+    if options.report.is_some() && config.client.producer.acks == Acks::None {
+        return Err(Failure::usage("brokers do not return offsets with acks=0")
+            .hint("--report needs --acks 1 or all")
+            .into());
+    }
+    Ok(config)
+}
+
+/// Starts the tasks that warn about stalled records and create deleted topics again.
+fn spawn_monitors(
+    session: &Session,
+    options: &Options,
+    sink: &Sink<'_>,
+    tracker: &DeliveryTracker,
+    out: Output,
+) {
+    let warn = warn_when_stalled(session.client.clone(), sink.setback(), tracker.clone(), out);
+    session.enter(|| tokio::spawn(warn));
+    // A transaction cannot outlive its topic.
+    if options.txn.is_none() {
+        let client = session.client.clone();
+        let create =
+            deleted_topics::create_again(client, sink.setback(), options.create.clone(), out);
+        session.enter(|| tokio::spawn(create));
+    }
 }
 
 /// Prints the counts. `bytes_len` is the size of the input.
@@ -224,7 +231,7 @@ fn print_summary(
 /// partition has no leader while others make progress.
 async fn warn_when_stalled(
     client: Client,
-    setback: Arc<RetryStatus>,
+    retry_status: Arc<RetryStatus>,
     tracker: DeliveryTracker,
     out: Output,
 ) {
@@ -236,7 +243,7 @@ async fn warn_when_stalled(
     loop {
         tokio::time::sleep(STALL_CHECK_INTERVAL).await;
         let settled = tracker.settled_if_pending();
-        let partition_error = setback.stall_cause();
+        let partition_error = retry_status.stall_cause();
         let has_progress = settled.is_none() || settled != previous;
         if settled.is_some() {
             previous = settled;
@@ -256,7 +263,7 @@ async fn warn_when_stalled(
         }
 
         let metadata = client.metadata(Topics::None).await;
-        let last_error = setback.last_error();
+        let last_error = retry_status.last_error();
         let (error, action) = match (&metadata, &partition_error, &last_error) {
             // The stall may have ended during the request.
             _ if !has_progress && tracker.settled_if_pending() != settled => continue,

@@ -109,13 +109,7 @@ impl Options {
 
     /// `json` is the global `--json` flag.
     pub fn new(args: ProduceArgs, json: bool) -> anyhow::Result<Options> {
-        let topic = match (&args.topic, &args.to) {
-            (Some(_), Some(_)) => return Err(Failure::usage("the topic is given twice").into()),
-            (Some(topic), None) | (None, Some(topic)) => {
-                Some(TopicName::new(topic).map_err(ClientError::from)?)
-            }
-            (None, None) => None,
-        };
+        let topic = topic(&args)?;
         let framing = framing(&args)?;
         if topic.is_none() && !matches!(framing, Framing::JsonLines | Framing::Format(_)) {
             return Err(Failure::usage("no topic was given")
@@ -123,13 +117,7 @@ impl Options {
                 .into());
         }
 
-        let report =
-            args.report.as_ref().map(|format| OutputFormat::parse(format, b"")).transpose()?;
-        if report.as_ref().is_some_and(OutputFormat::needs_record) {
-            return Err(Failure::usage("--report can print only record metadata, not contents")
-                .hint("the supported placeholders are %t %p %o %i %T %d")
-                .into());
-        }
+        let report = report_format(&args)?;
         if args.timestamp.is_some() && args.timestamp_field.is_some() {
             return Err(Failure::usage(
                 "cannot use --timestamp with --timestamp-field: both set the timestamp",
@@ -140,11 +128,6 @@ impl Options {
             return Err(Failure::usage("--rate must be at least 1").into());
         }
 
-        let partition = |number: i32| {
-            PartitionIndex::new(number).ok_or_else(|| {
-                Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0"))
-            })
-        };
         let input = input(&args)?;
         check_outputs(&args, &input, json)?;
         Ok(Options {
@@ -181,6 +164,34 @@ impl Options {
             .collect(),
         })
     }
+}
+
+fn topic(args: &ProduceArgs) -> anyhow::Result<Option<TopicName>> {
+    match (&args.topic, &args.to) {
+        (Some(_), Some(_)) => Err(Failure::usage("the topic is given twice").into()),
+        (Some(topic), None) | (None, Some(topic)) => {
+            Ok(Some(TopicName::new(topic).map_err(ClientError::from)?))
+        }
+        (None, None) => Ok(None),
+    }
+}
+
+fn partition(number: i32) -> Result<PartitionIndex, Failure> {
+    PartitionIndex::new(number).ok_or_else(|| {
+        Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0"))
+    })
+}
+
+/// Parses `--report`. A delivery result has no key, value or headers to print.
+fn report_format(args: &ProduceArgs) -> anyhow::Result<Option<OutputFormat>> {
+    let Some(format) = &args.report else { return Ok(None) };
+    let format = OutputFormat::parse(format, b"")?;
+    if format.needs_record() {
+        return Err(Failure::usage("--report can print only record metadata, not contents")
+            .hint("the supported placeholders are %t %p %o %i %T %d")
+            .into());
+    }
+    Ok(Some(format))
 }
 
 /// Checks that at most one flag writes to stdout, and that no output overwrites the input.

@@ -15,6 +15,7 @@ use klog::toolkit::format::record::InputRecord;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::encoding::RecordEncoder;
+use super::input::without_leading_line_breaks;
 use super::options::Options;
 use super::stdout::BackgroundStdout;
 use super::tracker::{self, DeliveryTracker};
@@ -86,6 +87,18 @@ impl RateLimiter {
 pub struct Committed {
     pub transactions: u64,
     pub records: u64,
+}
+
+impl Committed {
+    /// Formats the totals as a suffix for an error message. It is empty if nothing was committed.
+    fn message_suffix(self) -> String {
+        if self.transactions == 0 {
+            return String::new();
+        }
+        let records = count_of(self.records, "record");
+        let transactions = count_of(self.transactions, "transaction");
+        format!("; committed earlier: {records}, {transactions}")
+    }
 }
 
 impl<'a> Sink<'a> {
@@ -189,6 +202,8 @@ impl<'a> Sink<'a> {
         self.is_open
     }
 
+    /// Encodes a record and passes it to the producer. A record that is rejected is reported to the
+    /// tracker, and `Err` means that no more records can be sent.
     fn send(
         &mut self,
         parsed: &InputRecord<'_>,
@@ -196,38 +211,19 @@ impl<'a> Sink<'a> {
         number: u64,
         shutdown: &ShutdownFd,
     ) -> anyhow::Result<()> {
-        let value = parsed
-            .value
-            .as_deref()
-            .filter(|value| !(self.options.empty_is_null && value.is_empty()));
         let mut headers = headers_of(self.options, parsed);
         if let Some(encoder) = &self.encoder {
             headers.to_mut().retain(|header| !encoder.replaces(header));
         }
-        let input_partition = if self.options.has_partitioner {
-            None
-        } else {
-            parsed.partition.and_then(PartitionIndex::new)
-        };
-        let partition = self.options.partition.or(input_partition);
-        let timestamp = self.options.timestamp.or(parsed.timestamp.map(WallMs));
-        let mut record = NewRecord {
-            key: parsed.key.as_deref().or(self.options.key.as_deref()),
-            value,
-            headers: &headers,
-            timestamp,
-            partition,
-        };
+        let mut record = record_of(self.options, parsed, &headers);
+        // `-T` prints the value as it was before encoding.
+        let NewRecord { value, timestamp, partition, .. } = record;
 
         if let Some(encoder) = &mut self.encoder
             && let Err(reason) = encoder.encode(&mut record)
         {
-            // A CSV row includes the line breaks before it.
-            let start = input
-                .iter()
-                .take_while(|byte| self.options.framing.is_text() && b"\r\n".contains(byte))
-                .count();
-            self.tracker.reject_input(number, &input[start..], &reason);
+            let input = without_leading_line_breaks(&self.options.framing, input);
+            self.tracker.reject_input(number, input, &reason);
             return Ok(());
         }
         if self.reports_timestamps {
@@ -274,6 +270,7 @@ impl<'a> Sink<'a> {
 
         match pushed {
             Ok(_) => self.tracker.count_sent(),
+            // The flags name the topic and the partition, so every other record would fail too.
             Err(PushError::NoPartition { tp, partitions_count })
                 if self.options.partition.is_some() && self.options.topic.is_some() =>
             {
@@ -282,6 +279,7 @@ impl<'a> Sink<'a> {
             Err(PushError::Closed) => return Err(writer.close_reason().into()),
             Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
                 if self.writers.ensure_partition(&self.producer, tp) {
+                    // The topic has the partition now, so retry.
                     return self.send(parsed, input, number, shutdown);
                 }
                 let mut failure = Failure::failed("not_stored", error.to_string());
@@ -292,12 +290,8 @@ impl<'a> Sink<'a> {
                 self.tracker.reject(number, topic, &record, failure);
             }
             Err(error @ (PushError::TooLarge { .. } | PushError::Full { .. })) => {
-                self.tracker.reject(
-                    number,
-                    topic,
-                    &record,
-                    Failure::failed("not_stored", error.to_string()),
-                );
+                let failure = Failure::failed("not_stored", error.to_string());
+                self.tracker.reject(number, topic, &record, failure);
             }
         }
 
@@ -364,16 +358,8 @@ impl<'a> Sink<'a> {
         };
         let Err(error) = result else { return Ok(()) };
 
-        let earlier = match self.committed {
-            Committed { transactions: 0, .. } => String::new(),
-            Committed { transactions, records } => {
-                format!(
-                    "; committed earlier: {}, {}",
-                    count_of(records, "record"),
-                    count_of(transactions, "transaction")
-                )
-            }
-        };
+        let earlier = self.committed.message_suffix();
+        // The commit may have succeeded, so the transaction must not be reported as aborted.
         if let Some(ClientError::Undecided { .. }) = error.downcast_ref() {
             let failure = error::classify(&error);
             return Err(Failure { message: failure.message + &earlier, ..failure }.into());
@@ -388,24 +374,29 @@ impl<'a> Sink<'a> {
             failure = failure.hint(TRANSACTION_ENDED_HINT);
         }
 
-        let aborted =
-            if self.is_open { Some(self.session.block_on(self.producer.abort())) } else { None };
-        let state = match aborted {
-            None => "was not open".to_owned(),
+        let state = self.abort();
+        let message = format!("{}; transaction '{}' {state}{earlier}", failure.message, txn.id);
+        Err(Failure { message, ..failure }.into())
+    }
+
+    /// Aborts the transaction if it is open. Returns what happened to it, for an error message.
+    fn abort(&mut self) -> String {
+        if !self.is_open {
+            return "was not open".to_owned();
+        }
+        match self.session.block_on(self.producer.abort()) {
             // The producer that fenced this one has aborted the transaction.
-            Some(Ok(()) | Err(ClientError::Fenced { .. })) => {
+            Ok(()) | Err(ClientError::Fenced { .. }) => {
                 "was aborted: read_committed consumers see none of its records".to_owned()
             }
-            Some(Err(error)) => {
+            Err(error) => {
                 let seconds = self.session.client.config().producer.transaction_timeout.as_secs();
                 format!(
                     "was not committed and will time out after {seconds} s, because the abort \
                      failed: {error}"
                 )
             }
-        };
-        let message = format!("{}; transaction '{}' {state}{earlier}", failure.message, txn.id);
-        Err(Failure { message, ..failure }.into())
+        }
     }
 
     /// Sends the buffered records because the input has paused, unless `linger.ms` is set.
@@ -486,6 +477,24 @@ impl<'a> Sink<'a> {
 
 fn interrupted_in_flight() -> Failure {
     Failure::interrupted("interrupted before the end, with records still in flight")
+}
+
+/// Applies the flags to a parsed record.
+#[inline]
+fn record_of<'r>(
+    options: &'r Options,
+    parsed: &'r InputRecord<'_>,
+    headers: &'r [Header<'r>],
+) -> NewRecord<'r> {
+    let input_partition =
+        if options.has_partitioner { None } else { parsed.partition.and_then(PartitionIndex::new) };
+    NewRecord {
+        key: parsed.key.as_deref().or(options.key.as_deref()),
+        value: parsed.value.as_deref().filter(|value| !(options.empty_is_null && value.is_empty())),
+        headers,
+        timestamp: options.timestamp.or(parsed.timestamp.map(WallMs)),
+        partition: options.partition.or(input_partition),
+    }
 }
 
 /// Returns the record's own headers, followed by those of `-H`.

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
 use klog::cluster::ShutdownSignals;
-use klog::types::CollectMap as _;
+use klog::types::{BrokerId, CollectMap as _};
 use serde::Serialize;
 use serde_json::json;
 use tokio::runtime::Builder;
@@ -106,33 +106,8 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     let filter = logging::filter(args.log_level.as_deref(), ctx.out)?;
     let (mut config, mut warnings) =
         server_config::load(&args, &Environment::new(std::env::vars_os()))?;
-    let configured = addresses::configured(&config, args.registry.registry_listen.as_deref());
-    if args.env
-        && let Some(address) = &mut args.registry.registry_listen
-    {
-        addresses::widen(address, &configured);
-    }
-    let mut registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
-    if let Some(registry) = &mut registry {
-        let added = registry.add_ipv6_loopback(&configured);
-        if let Err(in_use) = added {
-            warnings.push(in_use.to_string());
-        }
-    }
-    if args.env {
-        addresses::widen_all(&mut config, &configured);
-    }
-
-    // Each connection and segment needs a descriptor, and the usual soft limit is low.
-    klog::os::sys::raise_descriptor_limit();
-    // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the
-    // process.
-    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())
-        .context("cannot install the SIGXFSZ handler")?;
-    let workers_count = klog::broker::prepare_workers();
-    klog::cluster::admit_launcher();
-    klog::cluster::follow_owner();
-    crate::process::threads::check(workers_count + EXTRA_THREADS_MIN)?;
+    let registry = prepare_listeners(&mut args, &mut config, &mut warnings, ctx)?;
+    let workers_count = prepare_process()?;
 
     let is_json = args.log_format == Some(LogFormat::Json);
     let log = Log::install(filter, is_json)?;
@@ -174,6 +149,48 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     result
 }
 
+/// Binds the embedded schema registry, if there is one. With `--env`, also makes the wildcard
+/// listeners serve IPv6.
+fn prepare_listeners(
+    args: &mut ServeArgs,
+    config: &mut ServerConfig,
+    warnings: &mut Vec<String>,
+    ctx: &Context,
+) -> anyhow::Result<Option<EmbeddedRegistry>> {
+    let configured = addresses::configured(config, args.registry.registry_listen.as_deref());
+    if args.env
+        && let Some(address) = &mut args.registry.registry_listen
+    {
+        addresses::widen(address, &configured);
+    }
+    let mut registry = EmbeddedRegistry::prepare(&args.registry, ctx, config)?;
+    if let Some(registry) = &mut registry {
+        let added = registry.add_ipv6_loopback(&configured);
+        if let Err(in_use) = added {
+            warnings.push(in_use.to_string());
+        }
+    }
+    if args.env {
+        addresses::widen_all(config, &configured);
+    }
+    Ok(registry)
+}
+
+/// Sets the limits and signal handlers of the process. Returns the number of worker threads.
+fn prepare_process() -> anyhow::Result<usize> {
+    // Each connection and segment needs a descriptor, and the usual soft limit is low.
+    klog::os::sys::raise_descriptor_limit();
+    // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the
+    // process.
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())
+        .context("cannot install the SIGXFSZ handler")?;
+    let workers_count = klog::broker::prepare_workers();
+    klog::cluster::admit_launcher();
+    klog::cluster::follow_owner();
+    crate::process::threads::check(workers_count + EXTRA_THREADS_MIN)?;
+    Ok(workers_count)
+}
+
 async fn serve(
     config: ServerConfig,
     registry: Option<EmbeddedRegistry>,
@@ -192,36 +209,7 @@ async fn serve(
     // Warnings about the data directory come before the ready line.
     log.flush_briefly();
     let address = server.address();
-    let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
-    let url = registry.as_ref().map(|registry| &registry.url);
-    let printed = if out.json {
-        let more = server
-            .listeners()
-            .skip(1)
-            .map(|(name, address)| (name, address.to_string()))
-            .collect_map();
-        let ready = Ready {
-            id: id.get(),
-            address: address.to_string(),
-            data: &data,
-            metrics,
-            more_listeners: more,
-            registry: url,
-        };
-        out.print_json(&json!(ready))
-    } else {
-        let metrics = metrics.map(|metrics| format!(", metrics {metrics}")).unwrap_or_default();
-        let more: String = server
-            .listeners()
-            .skip(1)
-            .map(|(name, address)| format!(", {name} on {address}"))
-            .collect();
-        let url = url.map(|url| format!(", registry {url}")).unwrap_or_default();
-        out.line(format!(
-            "klog node {id} ready on {address} (data {}{more}{metrics}{url})",
-            data.display()
-        ))
-    };
+    let printed = print_ready(&server, id, &data, registry.as_ref(), out);
     // The node keeps serving even if stdout is unusable.
     if let Err(error) = printed {
         tracing::warn!(target: "klog::broker", "{error}; node {id} is ready on {address}");
@@ -248,6 +236,47 @@ async fn serve(
     let stopped = server.stop().await;
     result?;
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
+}
+
+/// Prints the line that says that the node is ready, with its addresses.
+fn print_ready(
+    server: &Server,
+    id: BrokerId,
+    data: &Path,
+    registry: Option<&EmbeddedRegistry>,
+    out: Output,
+) -> std::io::Result<()> {
+    let address = server.address();
+    let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
+    let url = registry.map(|registry| &registry.url);
+    if out.json {
+        let more = server
+            .listeners()
+            .skip(1)
+            .map(|(name, address)| (name, address.to_string()))
+            .collect_map();
+        let ready = Ready {
+            id: id.get(),
+            address: address.to_string(),
+            data,
+            metrics,
+            more_listeners: more,
+            registry: url,
+        };
+        out.print_json(&json!(ready))
+    } else {
+        let metrics = metrics.map(|metrics| format!(", metrics {metrics}")).unwrap_or_default();
+        let more: String = server
+            .listeners()
+            .skip(1)
+            .map(|(name, address)| format!(", {name} on {address}"))
+            .collect();
+        let url = url.map(|url| format!(", registry {url}")).unwrap_or_default();
+        out.line(format!(
+            "klog node {id} ready on {address} (data {}{more}{metrics}{url})",
+            data.display()
+        ))
+    }
 }
 
 /// Starts the node. If it has just stopped to rejoin its cluster, waits for its own tasks to

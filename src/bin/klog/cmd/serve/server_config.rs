@@ -54,23 +54,7 @@ pub fn load(
     }
 
     config.settings.extend(klog::cluster::sensitive_node_configs());
-    for setting in &args.set {
-        set_config(&mut config, &mut flags, setting).map_err(Failure::usage)?;
-    }
-    let values = [
-        &args.node_id,
-        &args.listen,
-        &args.advertise,
-        &args.internal_listen,
-        &args.peers,
-        &args.data,
-        &args.http,
-    ];
-    for (flag, value) in FLAGS.into_iter().zip(values) {
-        if let Some(value) = value {
-            set_flag(&mut config, &mut flags, flag, value).map_err(Failure::usage)?;
-        }
-    }
+    apply_arguments(args, &mut config, &mut flags).map_err(Failure::usage)?;
     flags.secret =
         std::env::var(SECRET_VARIABLE).ok().filter(|secret| !secret.is_empty()).or(flags.secret);
 
@@ -100,6 +84,32 @@ pub fn load(
         config.first_user = Some(FirstUser { name: name.clone(), password });
     }
     Ok((config, warnings))
+}
+
+/// Applies `--set`, and then the flags that override it.
+fn apply_arguments(
+    args: &ServeArgs,
+    config: &mut ServerConfig,
+    flags: &mut ClusterFlags,
+) -> Result<(), String> {
+    for setting in &args.set {
+        set_config(config, flags, setting)?;
+    }
+    let values = [
+        &args.node_id,
+        &args.listen,
+        &args.advertise,
+        &args.internal_listen,
+        &args.peers,
+        &args.data,
+        &args.http,
+    ];
+    for (flag, value) in FLAGS.into_iter().zip(values) {
+        if let Some(value) = value {
+            set_flag(config, flags, flag, value)?;
+        }
+    }
+    Ok(())
 }
 
 /// Applies `listeners` and `advertised.listeners`. Flags with higher precedence keep their values
@@ -136,61 +146,57 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
         .hint(format!("add {name}://HOST:PORT to listeners")));
     }
 
-    let invalid = |key: &'static str| move |reason| Failure::usage(format!("{reason} (in {key})"));
-    let listen = |name: &str| {
-        bound
-            .address_of(name)
-            .map(|address| {
-                parse_listen_address(&with_default_host(address)).map_err(invalid("listeners"))
-            })
-            .transpose()
-    };
-    let advertise = |name: &str| {
-        // An address with no host and the listener's own port adds nothing.
-        let adds_information = |advertised: &&str| {
-            !advertised.starts_with(':')
-                || bound.address_of(name).is_none_or(|bound| !bound.ends_with(advertised))
-        };
-        advertised
-            .address_of(name)
-            .filter(adds_information)
-            .map(|address| {
-                parse_advertised_address(address)
-                    .map(to_advertised)
-                    .map_err(invalid("advertised.listeners"))
-            })
-            .transpose()
-    };
-
     if let Some((first, _)) = names.next() {
         config.listener_name = Some(first.clone());
         if config.advertise.is_none() {
-            config.advertise = advertise(first)?;
+            config.advertise = advertised_address(&bound, &advertised, first)?;
         }
         if !flags.has_listen
-            && let Some(listen) = listen(first)?
+            && let Some(address) = bound.address_of(first)
         {
-            config.listen = listen;
+            config.listen = parse_bound_address(address)?;
             flags.has_listen = true;
         }
     }
     for (name, _) in names {
-        let listen = listen(name)?.unwrap_or_default();
-        config.more_listeners.push(ListenerConfig {
-            name: name.clone(),
-            listen,
-            advertise: advertise(name)?,
-        });
+        let listen = match bound.address_of(name) {
+            Some(address) => parse_bound_address(address)?,
+            None => String::new(),
+        };
+        let advertise = advertised_address(&bound, &advertised, name)?;
+        config.more_listeners.push(ListenerConfig { name: name.clone(), listen, advertise });
     }
 
     if has_others
         && flags.internal_listen.is_none()
         && let Some(address) = &bound.controller
     {
-        flags.internal_listen =
-            Some(parse_listen_address(&with_default_host(address)).map_err(invalid("listeners"))?);
+        flags.internal_listen = Some(parse_bound_address(address)?);
     }
     Ok(())
+}
+
+/// Parses an address in `listeners`, whose host may be empty.
+fn parse_bound_address(address: &str) -> Result<String, Failure> {
+    parse_listen_address(&with_default_host(address))
+        .map_err(|reason| Failure::usage(format!("{reason} (in listeners)")))
+}
+
+/// Returns the address that `advertised.listeners` gives to the listener `name`, if any.
+fn advertised_address(
+    bound: &Listeners,
+    advertised: &Listeners,
+    name: &str,
+) -> Result<Option<Advertised>, Failure> {
+    let Some(address) = advertised.address_of(name) else { return Ok(None) };
+    // An address with no host and the listener's own port adds nothing.
+    if address.starts_with(':') && bound.address_of(name).is_some_and(|own| own.ends_with(address))
+    {
+        return Ok(None);
+    }
+    let parsed = parse_advertised_address(address)
+        .map_err(|reason| Failure::usage(format!("{reason} (in advertised.listeners)")))?;
+    Ok(Some(to_advertised(parsed)))
 }
 
 /// Configures cluster membership. A node with no internal listener and no peers runs standalone.

@@ -215,64 +215,20 @@ impl Dashboard {
             .map(|before| now.at.saturating_sub(before.at))
             .filter(|measured| !measured.is_zero());
         let seconds = measured.map(|measured| measured.as_secs_f64());
+        let topics = topic_rows(before, now, seconds);
+        let groups = group_rows(before, now);
 
-        let mut topics: Vec<TopicRow> = now
-            .topics
-            .values()
-            .map(|topic| {
-                TopicRow::new(
-                    before.and_then(|before| before.topics.get(&topic.info.name)),
-                    topic,
-                    seconds,
-                )
-            })
-            .collect();
-        topics.order_by(|a, b| {
-            sort_key(b.records_per_second)
-                .total_cmp(&sort_key(a.records_per_second))
-                .then_with(|| a.name.cmp(&b.name))
-        });
-
-        let seconds = before
-            .map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64())
-            .filter(|seconds| *seconds > 0.0);
-        let mut groups: Vec<GroupRow> = now
-            .groups
-            .iter()
-            .map(|(name, sample)| {
-                GroupRow::new(
-                    name,
-                    before.and_then(|before| before.groups.get(name)),
-                    sample,
-                    seconds,
-                )
-            })
-            .collect();
-        // A lag that is unknown or partial comes before the groups that have caught up.
-        let rank = |lag: TotalLag| (lag.value().unwrap_or(0), lag.is_partial, lag.counted);
-        groups.order_by(|a, b| {
-            rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name))
-        });
-
-        let is_complete = |field| {
-            before
-                .into_iter()
-                .chain([now])
-                .flat_map(|sample| sample.topics.values())
-                .all(|topic| topic.is_complete(field))
-        };
-        let records_per_second = if is_complete(PartitionSample::end) {
+        let records_per_second = if are_complete(before, now, PartitionSample::end) {
             sum(topics.iter().map(|topic| topic.records_per_second))
         } else {
             None
         };
-        let has_shrunk = |(name, now): (&TopicName, &TopicSample)| {
-            now.has_shrunk(before.and_then(|before| before.topics.get(name)))
+        let has_sizes = are_complete(before, now, |partition| partition.bytes);
+        let bytes_per_second = if has_sizes && !has_any_shrunk(before, now) {
+            sum(topics.iter().map(|topic| topic.bytes_per_second))
+        } else {
+            None
         };
-        let is_known =
-            is_complete(|partition| partition.bytes) && !now.topics.iter().any(has_shrunk);
-        let bytes_per_second =
-            if is_known { sum(topics.iter().map(|topic| topic.bytes_per_second)) } else { None };
 
         let nodes = match &now.local {
             Some(status) => status.nodes.iter().map(NodeRow::from_node).collect(),
@@ -330,6 +286,55 @@ impl Dashboard {
         };
         json!(dashboard)
     }
+}
+
+/// Returns the topics by record rate, highest first. `seconds` is the time between the samples.
+fn topic_rows(before: Option<&Sample>, now: &Sample, seconds: Option<f64>) -> Vec<TopicRow> {
+    let mut rows: Vec<TopicRow> = Vec::with_capacity(now.topics.len());
+    for topic in now.topics.values() {
+        let earlier = before.and_then(|before| before.topics.get(&topic.info.name));
+        rows.push(TopicRow::new(earlier, topic, seconds));
+    }
+    rows.order_by(|a, b| {
+        sort_key(b.records_per_second)
+            .total_cmp(&sort_key(a.records_per_second))
+            .then_with(|| a.name.cmp(&b.name))
+    });
+    rows
+}
+
+/// Returns the groups by lag, highest first.
+fn group_rows(before: Option<&Sample>, now: &Sample) -> Vec<GroupRow> {
+    let seconds = before
+        .map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64())
+        .filter(|seconds| *seconds > 0.0);
+    let mut rows: Vec<GroupRow> = Vec::with_capacity(now.groups.len());
+    for (name, sample) in &now.groups {
+        let earlier = before.and_then(|before| before.groups.get(name));
+        rows.push(GroupRow::new(name, earlier, sample, seconds));
+    }
+    // A lag that is unknown or partial comes before the groups that have caught up.
+    let rank = |lag: TotalLag| (lag.value().unwrap_or(0), lag.is_partial, lag.counted);
+    rows.order_by(|a, b| {
+        rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name))
+    });
+    rows
+}
+
+/// Returns whether [`TopicSample::is_complete`] holds for every topic of both samples.
+fn are_complete(
+    before: Option<&Sample>,
+    now: &Sample,
+    field: fn(&PartitionSample) -> Option<i64>,
+) -> bool {
+    let samples = before.into_iter().chain([now]);
+    samples.flat_map(|sample| sample.topics.values()).all(|topic| topic.is_complete(field))
+}
+
+/// Returns whether records of any topic were deleted between the samples.
+fn has_any_shrunk(before: Option<&Sample>, now: &Sample) -> bool {
+    let Some(before) = before else { return false };
+    now.topics.iter().any(|(name, topic)| topic.has_shrunk(before.topics.get(name)))
 }
 
 impl NodeRow {

@@ -14,7 +14,7 @@ use futures_util::FutureExt as _;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
 use klog::console::browse::{Browser, Formats};
-use klog::types::TopicName;
+use klog::types::{BrokerId, TopicName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -31,7 +31,7 @@ use crate::session::{self, Session};
 use dashboard::{
     Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, Sample, TOPIC_HEADERS, TopicRow,
 };
-use keys::Action;
+use keys::{Action, NodeAction};
 use sampler::{Sampler, TopicFilter};
 use view::{Focus, View};
 
@@ -217,8 +217,9 @@ async fn snapshot(
     if dashboard.problems.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }
 
+/// Shows the live view until the user quits.
 async fn watch(
-    mut sampler: Sampler,
+    sampler: Sampler,
     interval: Duration,
     browser: anyhow::Result<Browser>,
     out: Output,
@@ -228,20 +229,9 @@ async fn watch(
     let mut screen = Screen::open(out)?;
 
     let (samples_sender, mut samples) = mpsc::channel(1);
-    let mut tasks = JoinSet::new();
-    tasks.spawn(
-        async move {
-            loop {
-                let started = Instant::now();
-                let sample = sampler.sample().await;
-                if samples_sender.send(sample).await.is_err() {
-                    return None;
-                }
-                tokio::time::sleep(interval.saturating_sub(started.elapsed())).await;
-            }
-        }
-        .boxed(),
-    );
+    // A task that ends may return a message to show.
+    let mut tasks: JoinSet<Option<String>> = JoinSet::new();
+    tasks.spawn(sample_repeatedly(sampler, interval, samples_sender).map(|()| None).boxed());
 
     let mut before = None::<Sample>;
     let mut dashboard = Dashboard::default();
@@ -263,33 +253,12 @@ async fn watch(
                             return Ok(());
                         }
                     }
-                    Some(Action::Up) => {
-                        let above = view.selected_node.map_or(0, |index| index.saturating_sub(1));
-                        view.selected_node = Some(above);
+                    Some(Action::Up) => view.select_previous_node(),
+                    Some(Action::Down) => view.select_next_node(&dashboard),
+                    Some(Action::Select(id)) => view.select_node(id, &dashboard),
+                    Some(Action::Node(action)) => {
+                        view.message = start_action(action, home.as_ref(), node, &mut tasks, out);
                     }
-                    Some(Action::Down) => {
-                        let last = dashboard.nodes.len().saturating_sub(1);
-                        let below = view.selected_node.map_or(0, |index| last.min(index + 1));
-                        view.selected_node = Some(below);
-                    }
-                    Some(Action::Select(number)) => {
-                        let index = dashboard.nodes.iter().position(|node| node.id.get() == number);
-                        view.selected_node = index.or(view.selected_node);
-                    }
-                    Some(Action::Node(action)) => match (&home, node) {
-                        (Some(home), Some(id)) => {
-                            view.message = action.progress_message(id);
-                            let running = keys::run(home.clone(), action, id, out);
-                            tasks.spawn(running.map(Some).boxed());
-                        }
-                        (Some(_), None) => {
-                            let message = "no node selected: press ↑, ↓ or a node number";
-                            view.message = message.to_owned();
-                        }
-                        (None, _) => {
-                            view.message = "node actions require a local cluster".to_owned();
-                        }
-                    },
                     None => (),
                 }
             }
@@ -308,6 +277,38 @@ async fn watch(
             }
         }
     }
+}
+
+/// Sends a sample every `interval`, until the receiver is dropped.
+async fn sample_repeatedly(
+    mut sampler: Sampler,
+    interval: Duration,
+    samples: mpsc::Sender<Sample>,
+) {
+    loop {
+        let started = Instant::now();
+        let sample = sampler.sample().await;
+        if samples.send(sample).await.is_err() {
+            return;
+        }
+        tokio::time::sleep(interval.saturating_sub(started.elapsed())).await;
+    }
+}
+
+/// Starts an action on the selected node in the background. Returns the message to show.
+fn start_action(
+    action: NodeAction,
+    home: Option<&Home>,
+    node: Option<BrokerId>,
+    tasks: &mut JoinSet<Option<String>>,
+    out: Output,
+) -> String {
+    let Some(home) = home else { return "node actions require a local cluster".to_owned() };
+    let Some(id) = node else {
+        return "no node selected: press ↑, ↓ or a node number".to_owned();
+    };
+    tasks.spawn(keys::run(home.clone(), action, id, out).map(Some).boxed());
+    action.progress_message(id)
 }
 
 /// Browses the selected topic until the user leaves it. Without a selection, it focuses the topics.

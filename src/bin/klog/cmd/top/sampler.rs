@@ -149,6 +149,12 @@ async fn sample_brokers(
 
     let topics: Vec<&TopicInfo> =
         cluster.topics.values().filter(|topic| filter.matches(topic)).collect();
+    let problems = sample_topics(client, &topics, &mut sample).await;
+    (sample, problems)
+}
+
+/// Adds `topics` to the sample, with their offsets and sizes. Returns the problems.
+async fn sample_topics(client: &Client, topics: &[&TopicInfo], sample: &mut Sample) -> Vec<String> {
     // A request for a leaderless partition would be retried until it times out.
     let led: Vec<TopicPartition> = topics
         .iter()
@@ -159,7 +165,7 @@ async fn sample_brokers(
     let admin = client.admin();
     let (ends, sizes) = tokio::join!(
         Watermarks::fetch(&admin, &led, Isolation::ReadUncommitted),
-        sizes(&admin, &topics)
+        sizes(&admin, topics)
     );
 
     let mut problems = Vec::new();
@@ -170,7 +176,9 @@ async fn sample_brokers(
             Watermarks::default()
         }
     };
-    problems.extend(ends.failed.first().map(|(_, error)| format!("offsets: {error}")));
+    if let Some((_, error)) = ends.failed.first() {
+        problems.push(format!("offsets: {error}"));
+    }
     let sizes = match sizes {
         Ok(sizes) => sizes,
         Err(error) => {
@@ -179,7 +187,7 @@ async fn sample_brokers(
         }
     };
 
-    for topic in topics {
+    for &topic in topics {
         let partition_sample = |partition: &PartitionInfo| {
             let tp = topic.tp(partition);
             PartitionSample { offsets: ends.of(&tp), bytes: sizes.get(&tp).copied() }
@@ -187,7 +195,7 @@ async fn sample_brokers(
         let partitions = topic.partitions.iter().map(partition_sample).collect();
         sample.topics.insert(topic.name.clone(), TopicSample { info: topic.clone(), partitions });
     }
-    (sample, problems)
+    problems
 }
 
 /// Adds a partition to the totals of the cluster and of its brokers.

@@ -60,6 +60,24 @@ impl View {
         name.to_lowercase().contains(&self.filter.to_lowercase())
     }
 
+    /// Moves the node selection up. Without a selection, selects the first node.
+    pub fn select_previous_node(&mut self) {
+        self.selected_node = Some(self.selected_node.map_or(0, |index| index.saturating_sub(1)));
+    }
+
+    /// Moves the node selection down. Without a selection, selects the first node.
+    pub fn select_next_node(&mut self, dashboard: &Dashboard) {
+        let last = dashboard.nodes.len().saturating_sub(1);
+        self.selected_node = Some(self.selected_node.map_or(0, |index| last.min(index + 1)));
+    }
+
+    /// Selects the node with this id, if there is one.
+    pub fn select_node(&mut self, id: i32, dashboard: &Dashboard) {
+        if let Some(index) = dashboard.nodes.iter().position(|node| node.id.get() == id) {
+            self.selected_node = Some(index);
+        }
+    }
+
     pub fn shown_topics<'a>(&self, dashboard: &'a Dashboard) -> impl Iterator<Item = &'a TopicRow> {
         dashboard.topics.iter().filter(|topic| self.shows(&topic.name))
     }

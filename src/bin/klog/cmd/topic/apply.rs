@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use klog::client::{
-    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource,
-    NewTopic, TopicInfo, Topics,
+    Admin, AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource,
+    ConfigSource, NewTopic, TopicInfo, Topics,
 };
 use klog::cluster::{Topic, declared_topics};
 use klog::config::Scope as ConfigScope;
@@ -462,37 +462,30 @@ fn confirm(
             questions.extend(session.block_on(retention::growth_question(&session.client, topic))?);
         }
     }
-
-    let removals = steps
-        .iter()
-        .filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. }))
-        .count();
-    let less_retention: BTreeSet<&str> =
-        steps.iter().filter(|step| step.retains_less()).map(Step::topic).collect();
-    let fewer_replicas: Vec<&str> = steps
-        .iter()
-        .filter(|step| matches!(step, Step::Replicas { from, to, .. } if to < from))
-        .map(Step::topic)
-        .collect();
-    if removals == 0
-        && less_retention.is_empty()
-        && fewer_replicas.is_empty()
-        && questions.is_empty()
-    {
+    questions.extend(removal_questions(steps));
+    if questions.is_empty() {
         return Ok(());
     }
 
     if !yes && !out.json && !out.dry_run {
         out.print_rows(steps.iter().map(|step| step.row("planned")))?;
     }
+    let topics = steps.iter().map(Step::topic).collect();
+    Ok(super::confirm_or_preview(session, &questions.join(" "), confirm, &topics)?)
+}
 
-    let deleted: Vec<&str> = steps
-        .iter()
-        .filter_map(
-            |step| if let Step::Delete { topic } = step { Some(topic.as_str()) } else { None },
-        )
-        .collect();
-    let unset_count = removals - deleted.len();
+/// Returns a question for each kind of step that removes topics, records, replicas or configs.
+fn removal_questions(steps: &[Step]) -> Vec<String> {
+    let topics_of = |is_selected: fn(&Step) -> bool| -> Vec<&str> {
+        steps.iter().filter(|step| is_selected(step)).map(Step::topic).collect()
+    };
+    let deleted = topics_of(|step| matches!(step, Step::Delete { .. }));
+    let less_retention = BTreeSet::from_iter(topics_of(Step::retains_less));
+    let fewer_replicas =
+        topics_of(|step| matches!(step, Step::Replicas { from, to, .. } if to < from));
+    let unset_count = steps.iter().filter(|step| matches!(step, Step::Unset { .. })).count();
+
+    let mut questions = Vec::new();
     if !deleted.is_empty() {
         questions.push(format!("Delete {} and all records?", deleted.join(", ")));
     }
@@ -506,8 +499,7 @@ fn confirm(
     if unset_count > 0 {
         questions.push(format!("Remove {}?", count_of(unset_count as u64, "config override")));
     }
-    let topics = steps.iter().map(Step::topic).collect();
-    Ok(super::confirm_or_preview(session, &questions.join(" "), confirm, &topics)?)
+    questions
 }
 
 /// Sends one request, or validates it in a dry run. Returns the text for the result column.
@@ -547,27 +539,7 @@ fn perform(
             }
         }
         Step::Replicas { topic, to, .. } if !dry_run => {
-            // Plan again, to include the partitions that an earlier step added.
-            let (cluster, _) = session.block_on(admin.after_reassignments())?;
-            let now = cluster
-                .topics
-                .get(topic)
-                .ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
-            let cordoned =
-                session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
-            let changes: Vec<ReplicaChange> =
-                reassignment::plan_replication_factor(&cluster, now, *to, &cordoned)?
-                    .into_iter()
-                    .filter(|change| change.from != change.to)
-                    .collect();
-            let started = replicas::start(session, &changes, report)?;
-            if started.len() < changes.len() {
-                return Err(Failure::failed(
-                    "not_moved",
-                    format!("topic '{topic}': some partition reassignments did not start"),
-                )
-                .into());
-            }
+            start_reassignments(session, &admin, topic, *to, report)?;
             return Ok("moving");
         }
         Step::Set { topic, .. } | Step::Unset { topic, .. } => {
@@ -594,6 +566,37 @@ fn perform(
         Step::Replicas { .. } | Step::Delete { .. } => {}
     }
     Ok(if dry_run { "would be done" } else { "done" })
+}
+
+/// Starts the reassignments that give a topic this replication factor.
+fn start_reassignments(
+    session: &Session,
+    admin: &Admin,
+    topic: &TopicName,
+    replication_factor: usize,
+    report: &mut Report<StepRow>,
+) -> anyhow::Result<()> {
+    // Plan again, to include the partitions that an earlier step added.
+    let (cluster, _) = session.block_on(admin.after_reassignments())?;
+    let now = cluster
+        .topics
+        .get(topic)
+        .ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
+    let cordoned = session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
+    let changes: Vec<ReplicaChange> =
+        reassignment::plan_replication_factor(&cluster, now, replication_factor, &cordoned)?
+            .into_iter()
+            .filter(|change| change.from != change.to)
+            .collect();
+    let started = replicas::start(session, &changes, report)?;
+    if started.len() < changes.len() {
+        return Err(Failure::failed(
+            "not_moved",
+            format!("topic '{topic}': some partition reassignments did not start"),
+        )
+        .into());
+    }
+    Ok(())
 }
 
 impl Step {

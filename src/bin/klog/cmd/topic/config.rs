@@ -213,7 +213,16 @@ fn alter(
     if dry_run {
         return show_plan(&described?, out, topic, changes);
     }
+    show_applied(&session, topic, changes, out)
+}
 
+/// Prints the new values, once the broker reports them.
+fn show_applied(
+    session: &Session,
+    topic: &str,
+    changes: &[AlterConfig],
+    out: Output,
+) -> anyhow::Result<()> {
     let mut entries = match session.topic_configs(topic) {
         Err(error) if error.is_unsupported() => {
             out.info(format!("the config was changed, but cannot be shown: {error}"));
@@ -235,12 +244,8 @@ fn alter(
         );
     }
 
-    show(
-        &entries,
-        out,
-        topic,
-        &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>(),
-    )
+    let keys: Vec<&str> = changes.iter().map(|change| change.name.as_str()).collect();
+    show(&entries, out, topic, &keys)
 }
 
 /// Returns the question to ask if the changes would delete existing records.

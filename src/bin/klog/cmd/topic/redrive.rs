@@ -16,8 +16,8 @@ use crate::args::{self, ConfirmArgs, Partitions};
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
-use crate::output::Unit;
 use crate::output::report::{Row, count_of, or_dash};
+use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
 use crate::session::Session;
 
@@ -80,6 +80,30 @@ struct RedriveResult<'a> {
     newer_state: Option<NewerState>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     errors: Vec<Value>,
+}
+
+impl<'a> RedriveResult<'a> {
+    fn new(
+        topic: &'a TopicName,
+        plan: &'a Redrive,
+        outcome: &RedriveOutcome,
+        failures: &[Failure],
+        out: Output,
+    ) -> Self {
+        let newer_state = NewerState {
+            outdated: plan.outdated.max(outcome.held_back),
+            held_back: outcome.held_back,
+        };
+        RedriveResult {
+            topic: topic.as_str(),
+            selected: plan.counts.iter().map(SelectedRow::of).collect(),
+            sent: outcome.sent,
+            already_sent: outcome.already_sent,
+            also_read: plan.also_read.iter().map(TopicName::as_str).collect(),
+            newer_state: Some(newer_state).filter(|state| state.outdated > 0),
+            errors: failures.iter().map(|failure| out.error_json(failure)).collect(),
+        }
+    }
 }
 
 /// The records whose keys have newer state in a compacted target.
@@ -152,14 +176,8 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         overwrite: args.overwrite,
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
-    if !out.json && !plan.counts.is_empty() {
-        out.print_rows(plan.counts.iter().map(SelectedRow::of))?;
-    }
-    if !out.json && plan.already_sent > 0 {
-        out.info(format!(
-            "skipping {} that earlier runs sent; --again includes them",
-            count_of(plan.already_sent, "record")
-        ));
+    if !out.json {
+        print_preview(&plan, out)?;
     }
 
     let mut outcome = plan.outcome_before_sending();
@@ -168,32 +186,10 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     } else if args.confirm.dry_run {
         "nothing was changed (--dry-run)".to_owned()
     } else {
-        let also_read = if plan.also_read.is_empty() {
-            String::new()
-        } else {
-            format!(", reading {} too", list_of(&plan.also_read))
-        };
-        session.confirm(
-            &format!("Send {} from {topic}{also_read}?", count_of(plan.records(), "record")),
-            args.confirm.yes,
-        )?;
-
+        confirm(&session, &plan, &topic, args.confirm.yes)?;
         let shutdown = Shutdown::install(out)?;
         let start_time = Instant::now();
-        let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
-        outcome = plan.send(
-            session.endpoint(),
-            Some(shutdown.token.clone()),
-            &mut |count| progress.set(count),
-            &out,
-        )?;
-        progress.clear();
-        if outcome.already_sent > plan.already_sent {
-            out.info(format!(
-                "another run has sent {} since the preview",
-                count_of(outcome.already_sent - plan.already_sent, "record")
-            ));
-        }
+        outcome = send(&session, &plan, &shutdown, out)?;
         format!(
             "sent {} from {topic} in {:.2} s",
             count_of(outcome.sent, "record"),
@@ -203,19 +199,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let failures = failures_of(&outcome, args.again);
     if out.json {
-        let newer_state = NewerState {
-            outdated: plan.outdated.max(outcome.held_back),
-            held_back: outcome.held_back,
-        };
-        out.print_json(&RedriveResult {
-            topic: topic.as_str(),
-            selected: plan.counts.iter().map(SelectedRow::of).collect(),
-            sent: outcome.sent,
-            already_sent: outcome.already_sent,
-            also_read: plan.also_read.iter().map(TopicName::as_str).collect(),
-            newer_state: Some(newer_state).filter(|state| state.outdated > 0),
-            errors: failures.iter().map(|failure| out.error_json(failure)).collect(),
-        })?;
+        out.print_json(&RedriveResult::new(&topic, &plan, &outcome, &failures, out))?;
     } else {
         for failure in &failures {
             out.error(failure);
@@ -223,6 +207,54 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info(summary);
     }
     if failures.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+}
+
+/// Prints the number of selected records by target and error.
+fn print_preview(plan: &Redrive, out: Output) -> anyhow::Result<()> {
+    if !plan.counts.is_empty() {
+        out.print_rows(plan.counts.iter().map(SelectedRow::of))?;
+    }
+    if plan.already_sent > 0 {
+        out.info(format!(
+            "skipping {} that earlier runs sent; --again includes them",
+            count_of(plan.already_sent, "record")
+        ));
+    }
+    Ok(())
+}
+
+fn confirm(session: &Session, plan: &Redrive, topic: &TopicName, yes: bool) -> Result<(), Failure> {
+    let also_read = if plan.also_read.is_empty() {
+        String::new()
+    } else {
+        format!(", reading {} too", list_of(&plan.also_read))
+    };
+    let records = count_of(plan.records(), "record");
+    session.confirm(&format!("Send {records} from {topic}{also_read}?"), yes)
+}
+
+/// Sends the records of the plan, and shows the progress.
+fn send(
+    session: &Session,
+    plan: &Redrive,
+    shutdown: &Shutdown,
+    out: Output,
+) -> anyhow::Result<RedriveOutcome> {
+    let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
+    let outcome = plan.send(
+        session.endpoint(),
+        Some(shutdown.token.clone()),
+        &mut |count| progress.set(count),
+        &out,
+    )?;
+    progress.clear();
+    if outcome.already_sent > plan.already_sent {
+        out.info(format!(
+            "another run has sent {} since the preview",
+            count_of(outcome.already_sent - plan.already_sent, "record")
+        ));
+    }
+    Ok(outcome)
 }
 
 /// Returns the reasons why selected records were not sent.

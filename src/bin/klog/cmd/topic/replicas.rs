@@ -368,7 +368,6 @@ fn execute(
     report: &mut Report<ChangeRow>,
 ) -> anyhow::Result<()> {
     let out = session.out;
-    let timeout = args.timeout;
     if args.confirm.dry_run {
         for change in changes {
             report.add(ChangeRow::new(change, "would move"));
@@ -396,16 +395,27 @@ fn execute(
         return Ok(());
     }
 
-    let pending = wait_for(session, &started, out, timeout, &shutdown)?;
+    let pending = wait_for(session, &started, out, args.timeout, &shutdown)?;
+    report_outcomes(session, &started, &pending, args, report)
+}
+
+/// Reports whether each reassignment has finished, is still `pending`, or was replaced.
+fn report_outcomes(
+    session: &Session,
+    started: &[ReplicaChange],
+    pending: &[Reassignment],
+    args: &ReplicasArgs,
+    report: &mut Report<ChangeRow>,
+) -> anyhow::Result<()> {
     let pending_for = |change: &ReplicaChange| pending.iter().find(|moving| moving.tp == change.tp);
     let diverted = find_diverted(
         session,
         started.iter().filter(|change| pending_for(change).is_none()).collect(),
     )?;
-    for change in &started {
+    for change in started {
         match pending_for(change) {
             Some(moving) => {
-                report.fail(ChangeKey::of(change), timeout_failure(session, moving, timeout))
+                report.fail(ChangeKey::of(change), timeout_failure(session, moving, args.timeout))
             }
             None if diverted.contains(&change) => {
                 let text = format!(

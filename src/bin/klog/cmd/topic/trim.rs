@@ -83,34 +83,17 @@ fn parse_first_offset(text: &str) -> Result<OffsetExpr, Failure> {
 fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let topic = args.topic.as_str();
-    let position = args.offset;
     let session = Session::open(ctx)?;
     let tps = session.partitions(topic, args.partitions.as_ref())?;
-    if tps.iter().any(|tp| tp.topic.is_internal()) {
-        let failure = Failure::failed(
-            "INVALID_TOPIC_EXCEPTION",
-            format!("cannot trim internal topic '{topic}'"),
-        );
-        return Err(failure
-            .hint("brokers compact it; remove a group's committed offsets with 'klog group delete'")
-            .into());
-    }
+    reject_internal(&tps, topic)?;
     let policy = cleanup_policy(&session, topic);
     let name = TopicName::new(topic).map_err(ClientError::from)?;
     reject_compacted(&policy, &name)?;
     let dependents = super::describe_dependents(&session, [&name], args.confirm);
 
     let mut watermarks = session.watermarks(&tps)?;
-    let mut targets = session.resolve_offsets(position, &watermarks)?;
     let mut report = Report::new(out, "partitions");
-    if let OffsetExpr::At(offset) = position {
-        targets = reject_past_end(targets, offset, &watermarks, &mut report);
-    }
-    if matches!(position, OffsetExpr::Time(_))
-        && targets.iter().any(|(tp, to)| watermarks.of(tp).is_some_and(|(start, _)| start < *to))
-    {
-        targets = keep_untimed_records(&session, targets, &watermarks, &policy, &mut report)?;
-    }
+    let targets = resolve_targets(&session, args.offset, &watermarks, &policy, &mut report)?;
     for (tp, error) in std::mem::take(&mut watermarks.failed) {
         report.fail(PartitionKey::of(&tp), error);
     }
@@ -146,6 +129,26 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()
+}
+
+/// Resolves `position` in each partition, and reports those that must not be trimmed to it.
+fn resolve_targets(
+    session: &Session,
+    position: OffsetExpr,
+    watermarks: &Watermarks,
+    policy: &str,
+    report: &mut Report<TrimRow>,
+) -> anyhow::Result<Targets> {
+    let mut targets = session.resolve_offsets(position, watermarks)?;
+    if let OffsetExpr::At(offset) = position {
+        targets = reject_past_end(targets, offset, watermarks, report);
+    }
+    if matches!(position, OffsetExpr::Time(_))
+        && targets.iter().any(|(tp, to)| watermarks.of(tp).is_some_and(|(start, _)| start < *to))
+    {
+        targets = keep_untimed_records(session, targets, watermarks, policy, report)?;
+    }
+    Ok(targets)
 }
 
 /// Reports and removes the partitions that end before `offset`. Such an offset is probably a typo,
@@ -213,6 +216,15 @@ fn keep_untimed_records(
 fn cleanup_policy(session: &Session, topic: &str) -> String {
     let configs = session.topic_configs(topic).unwrap_or_default();
     policy_of(&configs).to_owned()
+}
+
+fn reject_internal(tps: &[TopicPartition], topic: &str) -> Result<(), Failure> {
+    if !tps.iter().any(|tp| tp.topic.is_internal()) {
+        return Ok(());
+    }
+    let message = format!("cannot trim internal topic '{topic}'");
+    let hint = "brokers compact it; remove a group's committed offsets with 'klog group delete'";
+    Err(Failure::failed("INVALID_TOPIC_EXCEPTION", message).hint(hint))
 }
 
 /// The broker also rejects this, but without a reason, and not in a dry run.

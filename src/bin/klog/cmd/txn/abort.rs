@@ -1,7 +1,7 @@
 //! `klog txn abort`: aborts open transactions by transactional id, or a hanging one by its first
 //! offset.
 
-use klog::client::{ActiveProducer, ClientError, TransactionInfo};
+use klog::client::{ActiveProducer, Admin, ClientError, TransactionInfo};
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use serde::Serialize;
 
@@ -231,49 +231,11 @@ fn abort_hanging(
     // A former coordinator would make a healthy transaction look hanging.
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
-    let mut producers = Vec::new();
-    for (_, found) in session.block_on(admin.describe_producers(std::slice::from_ref(tp)))? {
-        producers.extend(found?);
-    }
-    let Some(producer) = producers.into_iter().find(|producer| producer.open_from == Some(offset))
-    else {
-        let failure = Failure::failed(
-            "unknown_transaction",
-            format!("{tp}: no open transaction begins at offset {offset}"),
-        );
-        return Err(failure
-            .hint(format!(
-                "list the start offsets of open transactions with 'klog txn producers {}'",
-                tp.topic
-            ))
-            .into());
-    };
-
+    let producer = find_producer(&session, &admin, tp, offset)?;
     let open: (TopicPartition, ActiveProducer) = (tp.clone(), producer);
-    let coordinators = CoordinatorState::read(&session, std::slice::from_ref(&open))?;
-    if let Some(id) = coordinators.owner(tp, &producer) {
-        let failure = Failure::failed(
-            "not_hanging",
-            format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"),
-        );
-        return Err(failure
-            .hint(format!("to abort it in all partitions, run: klog txn abort {}", shell_quote(id)))
-            .into());
-    }
-    // Aborting a healthy transaction here would break atomicity, because its other partitions would
-    // still commit.
-    if has_hidden_ids(&session)? {
-        let failure = Failure::failed(
-            "not_known_to_hang",
-            format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN_IDS}"),
-        );
-        return Err(failure
-            .hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'"))
-            .into());
-    }
+    require_hanging(&session, &open)?;
 
     let mut report = Report::new(ctx.out, "transactions");
-
     if flags.dry_run {
         report.add(HangingRow::planned(tp, &producer, offset));
         return report.finish();
@@ -293,4 +255,61 @@ fn abort_hanging(
     session.block_on(admin.abort_in_partition(tp, &producer))?;
     report.add(HangingRow::aborted(tp, &producer, offset));
     report.finish()
+}
+
+/// Returns the producer whose open transaction begins at `offset`.
+fn find_producer(
+    session: &Session,
+    admin: &Admin,
+    tp: &TopicPartition,
+    offset: Offset,
+) -> anyhow::Result<ActiveProducer> {
+    let mut producers = Vec::new();
+    for (_, found) in session.block_on(admin.describe_producers(std::slice::from_ref(tp)))? {
+        producers.extend(found?);
+    }
+    let Some(producer) = producers.into_iter().find(|producer| producer.open_from == Some(offset))
+    else {
+        let failure = Failure::failed(
+            "unknown_transaction",
+            format!("{tp}: no open transaction begins at offset {offset}"),
+        );
+        return Err(failure
+            .hint(format!(
+                "list the start offsets of open transactions with 'klog txn producers {}'",
+                tp.topic
+            ))
+            .into());
+    };
+    Ok(producer)
+}
+
+/// Fails unless it is certain that no coordinator tracks the transaction.
+fn require_hanging(
+    session: &Session,
+    open: &(TopicPartition, ActiveProducer),
+) -> anyhow::Result<()> {
+    let (tp, producer) = open;
+    let coordinators = CoordinatorState::read(session, std::slice::from_ref(open))?;
+    if let Some(id) = coordinators.owner(tp, producer) {
+        let failure = Failure::failed(
+            "not_hanging",
+            format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"),
+        );
+        return Err(failure
+            .hint(format!("to abort it in all partitions, run: klog txn abort {}", shell_quote(id)))
+            .into());
+    }
+    // Aborting a healthy transaction here would break atomicity, because its other partitions would
+    // still commit.
+    if has_hidden_ids(session)? {
+        let failure = Failure::failed(
+            "not_known_to_hang",
+            format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN_IDS}"),
+        );
+        return Err(failure
+            .hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'"))
+            .into());
+    }
+    Ok(())
 }
