@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::topic_config::{policy_of, try_describe, value_in};
 use crate::client::{ClientError, ConfigEntry};
 use crate::toolkit::format::time::{format_time, now_ms};
-use crate::toolkit::retention::RETENTION_MS;
+use crate::toolkit::retention::{CHECK_INTERVAL_MS, RETENTION_MS};
 use crate::toolkit::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::{TopicName, WallMs};
 
@@ -63,7 +63,8 @@ impl ExpiryCheck {
         time: WallMs,
     ) -> Result<(), ToolError> {
         let age_ms = now_ms().saturating_sub(time.0);
-        let is_expired = |ms: &i64| age_ms > *ms;
+        // The brokers' next retention check also deletes a record that is about to expire.
+        let is_expired = |ms: &i64| age_ms > ms - (ms / 10).min(CHECK_INTERVAL_MS);
         let key = from.unwrap_or(to).1;
         let is_known_good = |cached: &Option<i64>| !cached.as_ref().is_some_and(is_expired);
         if age_ms < AGE_MIN_MS || self.0.get(key).is_some_and(is_known_good) {

@@ -19,7 +19,7 @@ pub const RETENTION_MS: &str = "retention.ms";
 pub const RETENTION_BYTES: &str = "retention.bytes";
 /// Records count as expired this long before they are, because the brokers' next retention check
 /// deletes them too. It is the default of `log.retention.check.interval.ms`.
-const CHECK_INTERVAL_MS: i64 = 300_000;
+pub(super) const CHECK_INTERVAL_MS: i64 = 300_000;
 
 /// Compares configs with the records of a cluster's topics. What it cannot find out counts as a
 /// loss.

@@ -79,7 +79,7 @@ fn config_change_asks_only_if_existing_records_would_go() {
         "config set log.retention.bytes=10 --broker 1",
         "config set log.cleanup.policy=compact",
     ] {
-        run_words(&node, change, "").assert_failure(1, &["would delete existing records", "-y"]);
+        run_words(&node, change, "").assert_failure(1, &["may delete existing records", "-y"]);
         let planned = run_words(&node, &format!("{change} --dry-run"), "").assert_success();
         assert!(planned.stderr.contains("a real run would prompt"), "{change}: {planned:?}");
     }
@@ -130,6 +130,46 @@ fn growing_a_compacted_topic_with_records_needs_confirmation() {
     run_words(&node, "topic apply -f -", "topics: {t: {partitions: 3}}")
         .assert_failure(1, &["is compacted", "-y"]);
     assert_eq!(ok_words(&node, "topic grow t 3 -y --no-headers", ""), "t\t2\t3\tgrown\n");
+}
+
+#[test]
+fn copy_does_not_merge_the_partitions_of_a_key_into_a_compacted_topic() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 2 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -k a -p 1", "old\n");
+    ok_words(&node, "produce t -k b -p 0", "other\n");
+    ok_words(&node, "topic copy t before -p 3", "");
+    ok_words(&node, "produce t -k a -p 0", "new\n");
+    run_words(&node, "topic copy t merged -p 3", "")
+        .assert_failure(1, &["has a key in partitions"]);
+    ok_words(&node, "topic copy t same", "");
+    ok_words(&node, "topic copy t allowed -p 3 --allow-loss", "");
+}
+
+#[test]
+fn mirror_grows_a_compacted_target_only_if_it_has_filled_it() {
+    let from = Node::start();
+    let to = Node::start();
+    let mirror = |topic| format!("mirror {} {} -t {topic}", from.address(), to.address());
+    ok_words(&from, "topic create own followed -c cleanup.policy=compact", "");
+    ok_words(&from, "produce followed -k a", "1\n");
+    ok_words(&from, &mirror("followed"), "");
+    ok_words(&to, "topic create own -c cleanup.policy=compact", "");
+    ok_words(&to, "produce own -k a", "1\n");
+    ok_words(&from, "topic grow own 3", "");
+    ok_words(&from, "topic grow followed 3 -y", "");
+
+    ok_words(&from, &mirror("followed"), "");
+    run_words(&from, &mirror("own"), "").assert_failure(1, &["fewer partitions", "--allow-loss"]);
+    ok_words(&from, &format!("{} --allow-loss", mirror("own")), "");
+}
+
+#[test]
+fn record_that_the_next_retention_check_would_delete_counts_as_expired() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -c retention.ms=3600000", "");
+    run_words(&node, "produce t --timestamp -57m", "1\n").assert_failure(1, &["--allow-expired"]);
+    ok_words(&node, "produce t --timestamp -50m", "1\n");
 }
 
 #[test]

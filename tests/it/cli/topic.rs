@@ -601,7 +601,7 @@ fn cluster_wide_config_change_warns_about_overrides_and_retention() {
     let warns = |words: &str| {
         let planned = sandbox.run(&format!("config {words} --dry-run")).assert_success();
         sandbox.run(&format!("config {words} -y")).assert_success();
-        planned.stderr.contains("would delete existing records of 1 topic (t)")
+        planned.stderr.contains("may delete existing records of 1 topic (t)")
     };
     assert!(warns("set log.retention.ms=3000 --broker 2"));
     until("it is known", TEST_TIMEOUT, || {

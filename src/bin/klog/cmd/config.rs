@@ -492,7 +492,7 @@ fn loss_question(
     let names = list_of(affected.iter().take(LISTED_MAX));
     let more = if affected.len() > LISTED_MAX { ",…" } else { "" };
     Ok(Some(format!(
-        "The brokers would delete existing records of {count} ({names}{more}). Apply the change?"
+        "The brokers may delete existing records of {count} ({names}{more}). Apply the change?"
     )))
 }
 

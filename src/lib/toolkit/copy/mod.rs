@@ -9,6 +9,7 @@ pub mod offset_map;
 pub mod resume;
 mod schema_ids;
 mod schemas;
+mod split_keys;
 pub(super) mod stall;
 pub mod target;
 
@@ -34,6 +35,7 @@ pub use group::check_checkpoint_group;
 use offset_map::OffsetMap;
 use schema_ids::SchemaIdCheck;
 pub use schemas::check_schema_conflicts;
+use split_keys::SplitKeyCheck;
 use stall::StallMonitor;
 
 /// The longest wait for records in one poll.
@@ -121,6 +123,8 @@ pub struct Copier<'a> {
     expiry: Option<ExpiryCheck>,
     /// `None` unless the target has another schema registry.
     schema_ids: Option<SchemaIdCheck<'a>>,
+    /// `None` unless records are partitioned again for a compacted target.
+    split_keys: Option<SplitKeyCheck>,
     /// See [`Self::take_incomplete`].
     incomplete: BTreeMap<TopicName, ToolError>,
     reporter: &'a dyn Reporter,
@@ -171,6 +175,7 @@ impl<'a> Copier<'a> {
             committed_at: Instant::now(),
             expiry: Some(ExpiryCheck::default()),
             schema_ids: None,
+            split_keys: None,
             incomplete: BTreeMap::new(),
             reporter,
         })
@@ -440,6 +445,12 @@ impl<'a> Copier<'a> {
                     return ControlFlow::Break(Err(not_copied(tp, record.offset, error)));
                 }
                 oldest_checked = time;
+            }
+
+            if let (Some(split_keys), Some(key)) = (&mut self.split_keys, record.key)
+                && let Err(error) = split_keys.check(tp, key)
+            {
+                return ControlFlow::Break(Err(error));
             }
 
             let headers: Vec<Header<'_>> = record.headers.collect();

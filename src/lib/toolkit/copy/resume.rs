@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::checkpoint::{CheckpointOwner, CopyCheckpoint};
 use super::group::check_checkpoint_group;
 use super::offset_map::OffsetMap;
+use super::split_keys::SplitKeyCheck;
 use super::{Copier, Route, source_truncated, target_truncated};
 use crate::client::{ClientError, Cluster, CommittedOffset, Position, TopicInfo, Topics};
 use crate::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
@@ -188,6 +189,9 @@ impl<'a> CopyPlan<'a> {
         if earlier_count > 0 && keeps_partitions != (earlier_count == target_partitions) {
             self.check_moved_keys(copier)?;
         }
+        if !keeps_partitions && self.tps.len() > 1 && self.protects_compacted_target(copier)? {
+            copier.split_keys = Some(SplitKeyCheck::default());
+        }
         self.check_filter(&checkpoints)?;
         copier.filter_hash = self.params.filter_hash;
 
@@ -228,18 +232,29 @@ impl<'a> CopyPlan<'a> {
             "{from} has gained partitions since the last run: a key may now map to a different \
              partition of {to}"
         );
-        if copier.expiry.is_some() {
-            let admin = self.endpoint.client.admin();
-            let entries = self.endpoint.wait(admin.topic_configs(to.as_str()))?;
-            if policy_of(&entries).contains("compact") {
-                let message =
-                    format!("{message}, where a tombstone would not delete its old value");
-                let error = ToolError::new(ToolErrorKind::LossyTarget, message);
-                return Err(error.hint("copy into a new topic, or pass --allow-loss").into());
-            }
+        if self.protects_compacted_target(copier)? {
+            let message = format!("{message}, where a tombstone would not delete its old value");
+            let error = ToolError::new(ToolErrorKind::LossyTarget, message);
+            return Err(error.hint("copy into a new topic, or pass --allow-loss").into());
         }
         self.reporter.warn(&message);
         Ok(())
+    }
+
+    /// Returns whether the user accepts no loss, and the target may be compacted.
+    fn protects_compacted_target(&self, copier: &Copier<'_>) -> Result<bool, ClientError> {
+        if copier.expiry.is_none() {
+            return Ok(false);
+        }
+        let client = self.endpoint.client;
+        let to = self.params.to.as_str();
+        let admin = client.admin();
+        // A broker may not know a new topic yet.
+        match self.endpoint.wait(client.retry("DescribeConfigs", || admin.topic_configs(to))) {
+            Ok(entries) => Ok(policy_of(&entries).contains("compact")),
+            Err(error) if error.is_retriable() => Err(error),
+            Err(_) => Ok(true),
+        }
     }
 
     /// Returns the transactional id if its checkpoints matter, which they do only if the target

@@ -11,6 +11,7 @@ use crate::toolkit::copy::offset_map::OffsetMap;
 use crate::toolkit::copy::{check_schema_conflicts, target};
 use crate::toolkit::format::text::shell_quote;
 use crate::toolkit::offsets::{self, Watermarks};
+use crate::toolkit::retention::compacts;
 use crate::toolkit::topic_config::{
     CLEANUP_POLICY, affects_retention, effective_after, lower_limits, overrides, retains_less,
 };
@@ -286,6 +287,9 @@ impl Mirror<'_> {
         if !self.options.allows_loss {
             let after = effective_after(&targets, &to_alter_configs(changes.clone()));
             target::check_key_partitions(topic, existing, &after)?;
+            if compacts(&after) && existing.partitions.len() < topic.partitions.len() {
+                self.check_growth(topic).await?;
+            }
             let source = (topic, spec.sources.as_slice());
             target::check_lossless(&self.loss, source, after, topic.partitions.len()).await?;
         }
@@ -300,6 +304,23 @@ impl Mirror<'_> {
         }
         spec.new.configs = wanted;
         Ok(changes)
+    }
+
+    /// Fails if a compacted target that needs more partitions has records of its own. A target that
+    /// an earlier run has filled only follows its source.
+    async fn check_growth(&self, topic: &TopicInfo) -> Result<(), ToolError> {
+        if self.is_empty(&topic.name).await == Some(true) {
+            return Ok(());
+        }
+        let tps: Vec<_> = topic.partitions.iter().map(|partition| topic.tp(partition)).collect();
+        let checkpoints = self.from.client.admin().group_offsets(&self.name, Some(&tps)).await?;
+        if !checkpoints.is_empty() {
+            return Ok(());
+        }
+        let message = "the target is compacted and has fewer partitions than the source; with more, \
+             later values and tombstones of its own keys would not replace the old ones";
+        Err(ToolError::new(ToolErrorKind::LossyTarget, message)
+            .hint("delete the target topic first, or copy anyway with --allow-loss"))
     }
 
     /// Returns all configs of a target topic, or none if the broker refuses to describe them.

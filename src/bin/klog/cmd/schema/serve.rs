@@ -60,7 +60,7 @@ struct ServeArgs {
     /// Reject all changes
     #[arg(long)]
     read_only: bool,
-    /// Compatibility level if none is set [default: BACKWARD]
+    /// Level if none is set [default: BACKWARD]
     #[arg(long, value_name = "LEVEL", value_parser = compatibility_level)]
     compatibility: Option<&'static str>,
     /// Serve HTTPS with this certificate
@@ -69,7 +69,7 @@ struct ServeArgs {
     /// keystore or an encrypted key.
     #[arg(long, value_name = "FILE")]
     tls_cert: Option<String>,
-    /// PEM private key, if it is not in the --tls-cert file
+    /// PEM private key, if --tls-cert lacks it
     #[arg(long, value_name = "FILE")]
     tls_key: Option<String>,
 }
@@ -163,7 +163,7 @@ pub struct EmbeddedRegistryArgs {
     /// choose another listener, user or CA. See 'klog schema serve --help'.
     #[arg(long, value_name = "HOST:PORT")]
     pub registry_listen: Option<String>,
-    /// Apply the ACLs to the registry, and fail without SASL
+    /// Apply the ACLs to the registry; needs SASL
     #[arg(long)]
     registry_authorize: bool,
     /// Make the registry ignore the ACLs

@@ -272,7 +272,7 @@ fn loss_question(
     let configs = Vec::from_iter(deleting.iter().filter_map(assignment)).join(" and ");
     let state = state_topics::dependents(&name).map(|text| format!("{text}. ")).unwrap_or_default();
     Ok(Some(format!(
-        "{state}With {configs}, the brokers would delete existing records of topic '{topic}'. \
+        "{state}With {configs}, the brokers may delete existing records of topic '{topic}'. \
          Apply the change?"
     )))
 }
