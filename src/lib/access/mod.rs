@@ -5,7 +5,6 @@
 
 mod acl;
 mod authorizer;
-mod compat;
 mod jaas;
 pub(crate) mod jwt;
 mod quota;
@@ -19,7 +18,6 @@ pub use acl::{
     PatternType, Permission, ResourceKind, USER_PREFIX,
 };
 pub use authorizer::{Acls, Authorizer, Requester};
-pub use compat::*;
 pub use jaas::{DeclaredUsers, PLAIN_MODULE, jaas_options};
 pub use quota::{EntityName, Quota, QuotaEntity, QuotaError, QuotaKey};
 pub use rates::{QuotaClient, QuotaTracker, Quotas, Windows};

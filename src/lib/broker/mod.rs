@@ -14,10 +14,8 @@
 //! | `api` | Dispatch, authorization and one handler per API |
 //! | `net` | Client, inter-broker and HTTP connections |
 //! | `server` | Wiring, start and stop |
-//! | `compat` | Delegates that keep earlier public paths working |
 
 mod api;
-mod compat;
 mod config;
 mod drivers;
 mod error;
@@ -31,7 +29,6 @@ mod to_wire;
 
 pub use api::context::Context;
 pub use api::node::Node;
-pub use compat::*;
 pub use config::listeners::{ListenerConfig, ListenerError, is_controllers};
 pub use config::protocol_map::protocol_of;
 pub use config::{Advertised, ClusterConfig, FirstUser, ServerConfig};
@@ -44,6 +41,7 @@ pub use runtime::pool::prepare_workers;
 pub use server::Server;
 pub use state::listener::Listener;
 pub use state::metadata::{Metadata, MetadataSnapshot};
+pub use state::peers::Peers;
 pub use storage::disk::{Disk, DiskState};
 pub use storage::isr_proposals::{IsrProposal, IsrProposals};
 pub use storage::partition::{

@@ -50,7 +50,6 @@
 //! shares with the `klog cluster` subcommands. A [`Cluster`] value locks that directory, so drop it
 //! before you run a subcommand that changes the same cluster.
 
-mod compat;
 mod definition;
 mod error;
 mod faults;
@@ -68,7 +67,6 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-pub use compat::*;
 pub use definition::compose::{ComposeProject, PublishedListener, sensitive_node_configs};
 pub use definition::description::{
     DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered,

@@ -16,7 +16,6 @@ mod brokers;
 mod capacity;
 mod change;
 mod command;
-mod compat;
 mod configs;
 mod contacts;
 mod create;
@@ -46,7 +45,6 @@ pub use command::{
     NewPartitions, NewTopic, Operation, Reassignment, Registration, Replication, RequestAttempt,
     Resource, TopicKey,
 };
-pub use compat::*;
 pub(crate) use contacts::{Contact, Contacts, Liveness};
 pub(crate) use decide::decide_with_contacts;
 pub use decide::{Decision, DecisionContext, decide, first_records};

@@ -18,7 +18,6 @@
 //! In a *consumer* group (KIP-848), the coordinator computes the assignment. See `consumer/`.
 
 mod cluster;
-mod compat;
 mod event;
 mod groups;
 
@@ -48,7 +47,6 @@ mod script;
 mod tests;
 
 pub use cluster::{Authorization, ClusterView, ConsumerGroupConfig, TopicIdPartition};
-pub use compat::*;
 pub use consumer::{
     Assignor, ClassicRecord, ConsumerDescription, ConsumerGroupDescription, ConsumerGroupRecord,
     ConsumerHeartbeat, ConsumerHeartbeatReply, ConsumerRecord, CurrentRecord, HeartbeatKind,

@@ -7,7 +7,6 @@
 
 mod append;
 mod compaction;
-mod compat;
 mod data_dir;
 mod epochs;
 mod error;
@@ -36,7 +35,6 @@ pub use append::Appended;
 pub use compaction::cleaner::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
 pub use compaction::job::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub(crate) use compaction::removal_offset::RemovalBounds;
-pub use compat::*;
 pub use data_dir::{
     Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown,
     partition_of,

@@ -7,7 +7,6 @@ mod appender;
 mod bind;
 pub(crate) mod bridges;
 mod budget;
-mod compat;
 mod disk;
 mod durable;
 mod file;
@@ -27,7 +26,6 @@ pub use bind::{
     Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
 };
 pub use budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
-pub use compat::*;
 pub use disk::{Disk, FolderDisk};
 pub use durable::{
     DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,

@@ -5,7 +5,6 @@
 //! carries out the [`Output`]s that it returns. [`Quorum::drain`] syncs votes, entries and
 //! truncations to disk *before* it returns the messages that depend on them.
 
-mod compat;
 mod history;
 mod logging;
 mod message;
@@ -24,7 +23,6 @@ use bytes::Bytes;
 use crate::types::BrokerId;
 use crate::wire::codec::DecodeError;
 
-pub use compat::*;
 pub use message::Message;
 pub use quorum::Quorum;
 pub(crate) use quorum::{ChangeBasis, EntryBasis, ProposeError, ReportOrigin};

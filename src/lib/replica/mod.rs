@@ -10,7 +10,6 @@
 //! `leader.rs` tracks the followers, `isr.rs` changes the ISR, and `follower.rs` handles fetch
 //! responses.
 
-mod compat;
 mod follower;
 mod isr;
 mod leader;
@@ -20,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, default_min_isr};
 
-pub use compat::*;
 pub use follower::{FollowerAction, FollowerFetch, FollowerLog, LeaderResponse};
 pub use isr::IsrResponse;
 use isr::Proposal;

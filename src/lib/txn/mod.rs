@@ -16,7 +16,6 @@
 //! | idle | CompleteAbort | EndTxn aborts an empty transaction (V2 only) |
 //! | idle | removed | The transactional id expires |
 
-mod compat;
 mod event;
 mod state;
 
@@ -32,7 +31,6 @@ mod transactions;
 #[cfg(test)]
 mod script;
 
-pub use compat::*;
 pub use event::{
     AppendFailure, AppendId, Effect, Event, InitParams, Now, Record, Reply, Ticket,
     TxnCoordinatorConfig, TxnError, TxnMarkers, TxnRequest, TxnResponse, TxnResult,

@@ -2,15 +2,6 @@
 
 use std::time::Duration;
 
-// Names of earlier releases.
-#[doc(hidden)]
-#[deprecated = "renamed"]
-pub use self::{
-    CONTROLLER_REQUESTS_MAX as CONTROLLER_ASKS_MAX, DISK_STALL_MIN as STANDSTILL_MIN,
-    LOG_LINES_QUEUED_MAX as INCIDENTS_UNSAID_MAX, PENDING_CONNECTIONS_MAX as STRANGERS_MAX,
-    QUORUM_REQUESTS_MAX as QUORUM_ASKS_MAX,
-};
-
 /// Maximum length of a topic name, in bytes (Kafka's `Topic.MAX_NAME_LENGTH`).
 pub const TOPIC_NAME_LEN_MAX: usize = 249;
 /// Maximum length of a string that every message version can encode, in bytes.

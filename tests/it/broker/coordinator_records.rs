@@ -28,7 +28,7 @@ async fn append(data: &Path, topic: &str, records: &[(&[u8], &[u8])]) {
     .unwrap();
     let node = server.node();
     let mut batch = BatchBuilder::new(BatchOptions::default());
-    node.create_on_demand(&[topic]).await.unwrap();
+    node.controller_client.create_on_demand(&[topic]).await.unwrap();
     for (key, value) in records {
         batch.append(1, Some(key), Some(value), &[]).unwrap();
     }

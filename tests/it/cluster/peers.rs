@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::broker::peers::Peers;
-use klog::broker::{ClusterConfig, Server, ServerConfig};
+use klog::broker::{ClusterConfig, Peers, Server, ServerConfig};
 use klog::client::peer::{
     AcceptedPeer, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
     Secret, admit,

@@ -185,7 +185,9 @@ async fn metadata_for_an_unknown_topic_returns_promptly_without_a_controller() {
     let mut nodes = InProcessCluster::start(3, &[]).await;
     nodes.kill(2);
     nodes.kill(3);
-    nodes.until(1, "there is no controller", |node| node.controller().is_none()).await;
+    nodes
+        .until(1, "there is no controller", |node| node.controller_client.controller_id().is_none())
+        .await;
     let started = Instant::now();
     let topic =
         k03::RequestTopic { name: Some("missing".to_owned()), ..k03::RequestTopic::default() };
@@ -201,7 +203,9 @@ async fn metadata_for_an_unknown_topic_returns_promptly_without_a_controller() {
 
     // A dying node's last vote may have made this node the controller briefly, long enough to log
     // the requested topic.
-    nodes.until(1, "there is no controller", |node| node.controller().is_none()).await;
+    nodes
+        .until(1, "there is no controller", |node| node.controller_client.controller_id().is_none())
+        .await;
     // A request that waited for a controller is its first attempt, not a retry that may already
     // have been applied.
     let client = PeerConnection::over(
@@ -401,7 +405,7 @@ async fn empty_nodes_do_not_bootstrap_a_cluster_beside_one_with_data() {
     let mut nodes =
         InProcessCluster::prepare(3, &["controller.quorum.election.timeout.ms=500"], "127.0.0.1");
     nodes.open_standalone(3).await;
-    nodes.server(3).node().create_on_demand(&["old"]).await.unwrap();
+    nodes.server(3).node().controller_client.create_on_demand(&["old"]).await.unwrap();
     nodes.stop(3).await;
     nodes.start_prepared_after(3, 1..=2).await;
     for number in 1..=2 {
@@ -591,8 +595,12 @@ async fn isolated_controller_does_not_confirm_a_no_op() {
     let nodes = InProcessCluster::start(3, &[]).await;
     let alone = nodes.controller().await;
     nodes.isolate(alone);
-    let response =
-        nodes.server(alone).node().control(klog::controller::Command::DeleteAcls(Vec::new())).await;
+    let response = nodes
+        .server(alone)
+        .node()
+        .controller_client
+        .control(klog::controller::Command::DeleteAcls(Vec::new()))
+        .await;
     assert!(response.is_err(), "{response:?}");
     nodes.heal(alone);
     nodes.stop_all().await;
@@ -823,12 +831,13 @@ async fn abandoned_request_is_not_sent_after_the_network_heals() {
     let number = controller % 3 + 1;
     let node = nodes.server(number).node();
     let create = async |name| {
-        let created = async { while node.create_on_demand(&[name]).await.is_err() {} };
+        let created =
+            async { while node.controller_client.create_on_demand(&[name]).await.is_err() {} };
         tokio::time::timeout(TEST_TIMEOUT, created).await.expect("the topic is created");
     };
     create("before").await;
     nodes.isolate(number);
-    assert!(node.create_on_demand(&["given-up"]).await.is_err());
+    assert!(node.controller_client.create_on_demand(&["given-up"]).await.is_err());
     nodes.heal(number);
     create("after").await;
     assert!(node.image().topic("given-up").is_none());

@@ -70,6 +70,7 @@ async fn wait_for_state(nodes: &InProcessCluster, number: i32, id: &str, target:
     let started = Instant::now();
     loop {
         let found = node
+            .txn_service
             .read_transaction(id, |transactions| transactions.describe(id).map(|txn| txn.state))
             .await;
         if found.is_ok_and(|state| state.and_then(rank) >= rank(target)) {

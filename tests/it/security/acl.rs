@@ -466,7 +466,14 @@ async fn every_node_enforces_the_same_acls() {
     let other = nodes.running().into_iter().find(|number| *number != controller).unwrap();
     // Each attempt times out after one second.
     let started = std::time::Instant::now();
-    while nodes.server(other).node().create_on_demand(&["made-by-a-node"]).await.is_err() {
+    while nodes
+        .server(other)
+        .node()
+        .controller_client
+        .create_on_demand(&["made-by-a-node"])
+        .await
+        .is_err()
+    {
         assert!(started.elapsed() < crate::support::TEST_TIMEOUT);
     }
     nodes.stop_all().await;

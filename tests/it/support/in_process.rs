@@ -271,8 +271,11 @@ impl InProcessCluster {
     pub async fn controller(&self) -> i32 {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
-            let known: Vec<_> =
-                self.servers.values().map(|server| server.node().controller()).collect();
+            let known: Vec<_> = self
+                .servers
+                .values()
+                .map(|server| server.node().controller_client.controller_id())
+                .collect();
             if let Some(Some(first)) = known.first().copied()
                 && known.iter().all(|other| *other == Some(first))
                 && self.servers.contains_key(&first.get())

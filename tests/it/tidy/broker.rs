@@ -7,7 +7,7 @@ use super::imports::{absolute_paths, code_of, cycles};
 use super::{Source, assert_none, sources};
 
 /// Bottom first. A layer may use only those before it.
-const LAYERS: [&str; 12] = [
+const LAYERS: [&str; 11] = [
     "config",
     "error",
     "runtime",
@@ -19,7 +19,6 @@ const LAYERS: [&str; 12] = [
     "api",
     "net",
     "server",
-    "compat",
 ];
 
 /// The module path of a file, relative to `broker`.
@@ -87,29 +86,15 @@ fn the_modules_of_a_layer_form_no_cycle() {
     assert_none(cycles(edges));
 }
 
-/// A method call needs no import, so the import check cannot see these.
+/// A method call needs no import, so a method of `Node` in a higher layer would escape the import
+/// check.
 #[test]
-fn the_broker_does_not_call_its_compatibility_delegates() {
-    let all = sources("src/lib/broker");
+fn node_has_methods_only_in_its_own_file() {
     let mut bad = Vec::new();
-    let compat = code_of(all.iter().find(|source| module_of(source) == ["compat"]).unwrap());
-    let calls: Vec<_> = regex::Regex::new(r"fn (\w+)")
-        .unwrap()
-        .captures_iter(&compat)
-        .map(|name| format!("node.{}(", &name[1]))
-        .collect();
-    assert!(calls.contains(&"node.control(".to_owned()));
     for source in
-        all.iter().filter(|source| !matches!(module_of(source)[..], ["compat"] | ["api", "node"]))
+        sources("src/lib/broker").iter().filter(|source| module_of(source) != ["api", "node"])
     {
         source.ban("impl Node ", "belongs in api/node.rs", &mut bad);
-        let code = code_of(source).replace(" .", ".");
-        bad.extend(
-            calls
-                .iter()
-                .filter(|call| code.contains(*call))
-                .map(|call| format!("{}: {call}) is a delegate", source.path)),
-        );
     }
     assert_none(bad);
 }

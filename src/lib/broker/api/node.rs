@@ -65,11 +65,13 @@ pub struct Node {
     pub meter: Option<RequestMetrics>,
     /// Connections and background tasks.
     pub tasks: Tasks,
+    /// Sends commands to the active controller.
+    pub controller_client: ControllerClient,
+    /// Routes requests to the transaction coordinators.
+    pub txn_service: Arc<TxnService>,
     pub(crate) token_validators: TokenValidators,
-    pub(crate) controller_client: ControllerClient,
     pub(crate) group_service: Arc<GroupService>,
     pub(crate) share_service: Arc<ShareService>,
-    pub(crate) txn_service: Arc<TxnService>,
     /// Flushes that requests wait for.
     pub(crate) flushes: Flushes,
     pub(crate) pools: RequestPools,

@@ -97,7 +97,7 @@ async fn a_panic_in_one_request_does_not_affect_other_clients() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_under_a_partition_lock_stops_the_node_and_keeps_the_checkpoints() {
     let inject = async |server: &mut Server| {
-        server.node.create_on_demand(&["t"]).await.expect("creates");
+        server.node.controller_client.create_on_demand(&["t"]).await.expect("creates");
         server.node.partitions.checkpoint().expect("writes");
         on_connection(server, |node| {
             node.partitions

@@ -153,7 +153,6 @@ impl Partition {
     /// Like [`Partition::append`], but may buffer the batch to write it together with the following
     /// ones.
     /// No response may be sent until [`Partition::publish`] has succeeded.
-    #[doc(alias = "append_buffered")]
     pub fn gather(
         self: &Arc<Self>,
         batch: &ValidBatch,
@@ -177,7 +176,6 @@ impl Partition {
     }
 
     /// Writes the buffered appends of all connections. Fails if any of them may have been lost.
-    #[doc(alias = "write_buffered")]
     pub fn publish(&self) -> Result<(), AppendError> {
         let has_failed = self.lock().log().map_or_else(|| self.has_panicked(), Log::is_poisoned);
         if has_failed { Err(AppendError::Poisoned) } else { Ok(()) }
@@ -299,7 +297,6 @@ impl Partition {
     }
 
     /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
-    #[doc(alias = "offsets")]
     pub fn marks(
         &self,
         epoch: Option<LeaderEpoch>,
@@ -405,7 +402,6 @@ impl Partition {
 
     /// Returns the next replica fetch and the local log start offset; `None` unless this replica
     /// follows a leader.
-    #[doc(alias = "next_fetch")]
     pub fn copy_ask(&self) -> Option<(FollowerFetch, Offset)> {
         self.lock().next_fetch()
     }
@@ -492,13 +488,11 @@ impl Partition {
     }
 
     /// Sets whether this broker is isolated from the rest of the cluster.
-    #[doc(alias = "set_isolated")]
     pub fn cut_off(&self, tick: Tick, cut_off: bool) {
         self.lock().set_isolated(tick, cut_off);
     }
 
     /// Fires the timers that are due and returns the next deadline.
-    #[doc(alias = "handle_timeout")]
     pub fn ring(&self, tick: Tick) -> Option<Tick> {
         self.lock().handle_timeout(tick)
     }

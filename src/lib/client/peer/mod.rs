@@ -19,15 +19,6 @@ use std::io;
 use crate::types::BrokerId;
 use crate::wire::codec::DecodeError;
 
-// Names of earlier releases.
-#[doc(hidden)]
-#[deprecated = "renamed"]
-pub use self::{
-    AcceptedPeer as Admitted, DialedPeer as Met, FaultGate as Gate, HandshakeConfig as Door,
-    HandshakeError as Refused, PeerConnectionClass as Lane,
-    enable_dead_peer_detection as watch_for_silence,
-};
-
 /// The purpose of a connection. Each class has its own connection, so that a delayed request cannot
 /// block urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

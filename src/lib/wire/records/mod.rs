@@ -46,11 +46,6 @@ pub use legacy::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter, ends_amid_field};
 pub use skim::Skimmed;
 
-// The names that these types had in earlier klog releases.
-#[doc(hidden)]
-#[deprecated = "renamed"]
-pub use self::{BatchEndFinder as Suspect, DecompressedBatch as Unpacked};
-
 /// An error from parsing a batch or a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {

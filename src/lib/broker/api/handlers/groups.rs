@@ -158,7 +158,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
         let node = server.node();
-        let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
+        let _ = node.controller_client.create_on_demand(&[OFFSETS_TOPIC]).await;
         let table = node.partitions.table();
         let topic = table.topic(OFFSETS_TOPIC);
         let offset = to_commit(topic, 0, 7, -1, None).expect("is there");

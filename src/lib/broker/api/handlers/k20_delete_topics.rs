@@ -198,7 +198,7 @@ mod tests {
             server.address(),
         );
         let before = cx.node.image();
-        cx.node.create_on_demand(&["t"]).await.expect("creates");
+        cx.node.controller_client.create_on_demand(&["t"]).await.expect("creates");
         let key = TopicKey::Id(cx.node.image().topic("t").expect("the topic exists").id);
         let refused = may_delete(&cx, &before, &key).expect_err("does not get to the controller");
         assert_eq!(ErrorCode::from(refused.error_code), ErrorCode::UnknownTopicId);

@@ -259,6 +259,7 @@ mod tests {
 
     use super::*;
     use crate::broker::Server;
+    use crate::broker::server::wiring::publisher;
     use crate::broker::storage::OFFSETS_TOPIC;
     use crate::controller::{Partition, Record};
     use crate::types::PartitionIndex;
@@ -269,7 +270,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
         let node = server.node();
-        let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
+        let _ = node.controller_client.create_on_demand(&[OFFSETS_TOPIC]).await;
         let coordinators = &node.groups.coordinators;
         let [gone, stays, ..] = &coordinators.ensure_all(&node.group_service)[..] else {
             panic!("there are many")
@@ -294,7 +295,7 @@ mod tests {
             index: PartitionIndex::new(0).expect("a number"),
             partition,
         });
-        node.follow(&image).expect("follows");
+        publisher(node).follow(&image).expect("follows");
         coordinators.retire_stale();
         assert_eq!((read(gone).await, read(stays).await), (Ok(None), Ok(Some(()))));
         server.stop().await.expect("stops");
@@ -338,7 +339,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
         let node = server.node();
-        let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
+        let _ = node.controller_client.create_on_demand(&[OFFSETS_TOPIC]).await;
         let service = Arc::new(FlakyService(node.group_service.runtime.clone()));
         let partitions_count = FLAKY.ensure_all(&service).len() as u64;
         let until = node.clock.tick().plus_ms(10 * LOAD_RETRY_MS);

@@ -100,20 +100,7 @@ impl GroupService {
         Ok(read(&coordinator.lock()?.core.groups))
     }
 
-    /// Reads the state of every group coordinator on this node.
-    pub async fn read_groups<R>(
-        self: &Arc<Self>,
-        mut read: impl FnMut(&Groups) -> R,
-    ) -> Result<Vec<R>, Unavailable> {
-        let mut found = Vec::new();
-        for coordinator in self.groups.coordinators.ensure_all(self) {
-            let result = coordinator.read(|core| read(&core.groups)).await?;
-            found.extend(result);
-        }
-        Ok(found)
-    }
-
-    /// Like [`GroupService::read_groups`], but yields `None` for a coordinator that has not loaded.
+    /// Reads the state of every group coordinator on this node, or `None` if it has not loaded.
     /// Loading can take indefinitely long while a partition lacks replicas.
     pub fn read_loaded_groups<R>(
         self: &Arc<Self>,

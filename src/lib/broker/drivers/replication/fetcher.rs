@@ -694,7 +694,7 @@ mod tests {
         let server = Server::alone(dir.path()).await;
         let node = Arc::clone(server.node());
         let leader = BrokerId::new(7).expect("not negative");
-        let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
+        let _ = node.controller_client.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
         let partition = node
             .txn_service
             .runtime

@@ -215,10 +215,13 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
         let node = server.node();
-        let _ = node.create_on_demand(&[crate::broker::storage::TRANSACTIONS_TOPIC]).await;
+        let _ = node
+            .controller_client
+            .create_on_demand(&[crate::broker::storage::TRANSACTIONS_TOPIC])
+            .await;
         let init = InitParams { timeout_ms: 60_000, known: None, fresh: ProducerId::new(7) };
         let begun = loop {
-            match node.ask_transaction(&"t".into(), TxnRequest::Init(init.clone())).await {
+            match node.txn_service.submit(&"t".into(), TxnRequest::Init(init.clone())).await {
                 Err(Unavailable::Loading) => (),
                 other => break other,
             }
@@ -238,7 +241,7 @@ mod tests {
             {
                 let partitions = [(first(topic), id)];
                 assert_eq!(
-                    node.in_txn(mode, "t", 7, 0, &partitions).await,
+                    node.txn_service.add_or_verify(mode, "t", 7, 0, &partitions).await,
                     [result],
                     "{mode:?} {topic}"
                 );

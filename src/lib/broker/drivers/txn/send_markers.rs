@@ -218,7 +218,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
         let node = server.node();
-        let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
+        let _ = node.controller_client.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
         let partition = node
             .txn_service
             .runtime
@@ -252,7 +252,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let server = Server::alone(dir.path()).await;
         let node = server.node();
-        let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC, OFFSETS_TOPIC]).await;
+        let _ = node.controller_client.create_on_demand(&[TRANSACTIONS_TOPIC, OFFSETS_TOPIC]).await;
         let own = node
             .txn_service
             .runtime
@@ -262,7 +262,9 @@ mod tests {
             own.clone(),
             own.marks(None).expect("this node is the leader").leader_epoch,
         );
-        for to in [own, node.partition_of_group("g").expect("this node is the leader")] {
+        for to in
+            [own, node.group_service.partition_of_group("g").expect("this node is the leader")]
+        {
             let current = prune_and_group_by_leader(
                 &node.image(),
                 &log,
@@ -284,7 +286,11 @@ mod tests {
                     vec![RequestMarker { topics: vec![topic.clone()], ..RequestMarker::default() }];
                 let mut remaining = BTreeSet::from([to.tp().clone()]);
                 remove_completed(
-                    &node.write_txn_markers(WriteTxnMarkersRequest { markers }).await.markers[0],
+                    &node
+                        .txn_service
+                        .write_txn_markers(WriteTxnMarkersRequest { markers })
+                        .await
+                        .markers[0],
                     &mut remaining,
                 );
                 assert_eq!(

@@ -138,7 +138,10 @@ fn leader_that_was_just_replaced_reports_no_offset_as_past_the_end() {
         let _moving =
             crate::host::spawn(async move { admin.reassign(&[(tp, Some(replicas))]).await });
         wait_for_leader(&world, controller, controller).await;
-        assert!(node(&world, leader).is_up_to_date(), "the node has not noticed anything");
+        assert!(
+            node(&world, leader).controller_client.is_up_to_date(),
+            "the node has not noticed anything"
+        );
         let fetched = client.fetch(5, Duration::ZERO).await;
         assert_eq!(ErrorCode::from(fetched.error_code), ErrorCode::NotLeaderOrFollower);
     });

@@ -152,7 +152,8 @@ fn isolated_node_does_not_apply_retention() {
 
         isolate(&world, leader);
         let isolated = node(&world, leader);
-        let is_stale = || isolated.quorum.is_cut_off() && !isolated.is_up_to_date();
+        let is_stale =
+            || isolated.quorum.is_cut_off() && !isolated.controller_client.is_up_to_date();
         until("the node is no longer up to date", SESSION + MARGIN, is_stale).await;
         let partition = replica(&world, leader).expect("the node has a replica");
         let config = partition.with_log(|log| LogConfig::clone(log.config()));
@@ -181,10 +182,16 @@ fn isolated_controller_is_replaced_fenced_and_rejoins() {
 
         isolate(&world, controller);
         for other in &others {
-            let is_replaced = || node(&world, *other).controller().is_some_and(|id| id != old_id);
+            let is_replaced = || {
+                node(&world, *other)
+                    .controller_client
+                    .controller_id()
+                    .is_some_and(|id| id != old_id)
+            };
             until("another node is the controller", MARGIN, is_replaced).await;
         }
-        let has_resigned = || node(&world, controller).controller() != Some(old_id);
+        let has_resigned =
+            || node(&world, controller).controller_client.controller_id() != Some(old_id);
         until("the old controller steps down", MARGIN, has_resigned).await;
         for other in &others {
             let image = || node(&world, *other).image();

@@ -66,7 +66,7 @@ fn node_whose_peers_are_dead_is_not_up_to_date() {
     check(short_session, |world| async move {
         start(&world).await;
         let survivor = node(&world, Machine(1));
-        assert!(survivor.is_up_to_date());
+        assert!(survivor.controller_client.is_up_to_date());
 
         let peers = others(&world, Machine(1));
         let mut outages = Vec::new();
@@ -75,7 +75,7 @@ fn node_whose_peers_are_dead_is_not_up_to_date() {
         }
         let are_dead = || peers.iter().all(|peer| survivor.peers.is_dead(id_of(*peer)));
         until("the node knows that its peers are dead", MARGIN, are_dead).await;
-        let is_stale = || !survivor.is_up_to_date();
+        let is_stale = || !survivor.controller_client.is_up_to_date();
         until("the node is no longer up to date", SESSION + MARGIN, is_stale).await;
     });
 }
