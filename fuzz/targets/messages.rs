@@ -3,7 +3,7 @@
 #![no_main]
 
 use bytes::Bytes;
-use klog::wire::api::Api;
+use klog::wire::api::ApiKey;
 use klog::wire::codec::Reader;
 use klog::wire::header::RequestHeader;
 
@@ -11,7 +11,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let frame = Bytes::copy_from_slice(bytes);
     let mut input = Reader::new(frame.clone());
     let Ok(header) = RequestHeader::read(&mut input) else { return };
-    let Ok(api) = Api::try_from(header.key) else { return };
+    let Ok(api) = ApiKey::try_from(header.key) else { return };
     let body = frame.slice(frame.len() - input.left()..);
     if let Ok(encoded) = api.reencode_request(header.version, body.clone()) {
         // Re-encoding is stable.

@@ -21,7 +21,7 @@ use super::sasl::{CredentialProvider, Credentials, SaslSession};
 use super::{ClientConfig, ClientError, Diagnostics, SecurityConfig, concurrent};
 use crate::types::{CollectMap as _, limits};
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::wire::api::{Api, ApiKey, ApiRequest};
+use crate::wire::api::{ApiKey, Request};
 use crate::wire::codec::{Wire, Writer};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
@@ -43,7 +43,7 @@ pub struct Connection {
     queue: mpsc::Sender<Outgoing>,
     state: Arc<TransportState>,
     task: AbortHandle,
-    apis: BTreeMap<Api, (i16, i16)>,
+    apis: ApiRanges,
     /// The cluster's finalized feature levels (KIP-584).
     features: BTreeMap<String, i16>,
     /// Set if the broker requires re-authentication.
@@ -54,18 +54,18 @@ pub struct Connection {
 
 /// A submitted request. [`Connection::receive`] awaits its response.
 #[derive(Debug)]
-pub struct Pending<R: ApiRequest>(InFlight, PhantomData<R>);
+pub struct Pending<R: Request>(InFlight, PhantomData<R>);
 
 /// A request of any API. Code that takes this instead of a type parameter is compiled only once.
 pub(super) trait AnyRequest {
-    fn api(&self) -> Api;
+    fn api(&self) -> ApiKey;
     fn feature_missing_in(&self, version: i16) -> Option<&'static str>;
     fn write(&self, header: &RequestHeader) -> Writer;
 }
 
-impl<R: ApiRequest> AnyRequest for R {
-    fn api(&self) -> Api {
-        R::API
+impl<R: Request> AnyRequest for R {
+    fn api(&self) -> ApiKey {
+        R::KEY
     }
 
     fn feature_missing_in(&self, version: i16) -> Option<&'static str> {
@@ -79,7 +79,7 @@ impl<R: ApiRequest> AnyRequest for R {
 
 /// A request frame that has not been queued yet.
 pub(super) struct Encoded {
-    api: Api,
+    api: ApiKey,
     pub version: i16,
     correlation_id: i32,
     parts: Vec<Bytes>,
@@ -89,14 +89,14 @@ pub(super) struct Encoded {
 /// A queued request of any API.
 #[derive(Debug)]
 pub(super) struct InFlight {
-    api: Api,
+    api: ApiKey,
     version: i16,
     pub timeout: Duration,
     response: oneshot::Receiver<Bytes>,
     written_at: Arc<OnceLock<Instant>>,
 }
 
-impl<R: ApiRequest> Pending<R> {
+impl<R: Request> Pending<R> {
     /// Replaces `request.timeout.ms`, for a request that the broker may delay.
     pub fn timeout(mut self, timeout: Duration) -> Pending<R> {
         self.0.timeout = timeout;
@@ -156,7 +156,7 @@ impl Connection {
             let response: ApiVersionsResponse =
                 self.parse::<ApiVersionsRequest>(if is_unsupported { 0 } else { version }, frame)?;
             let apis = response.api_keys.iter().filter_map(|api| {
-                Some((Api::try_from(api.api_key).ok()?, (api.min_version, api.max_version)))
+                Some((ApiKey::try_from(api.api_key).ok()?, (api.min_version, api.max_version)))
             });
             self.apis = apis.collect_map();
 
@@ -172,7 +172,7 @@ impl Connection {
                 ErrorCode::UnsupportedVersion if version > 0 => {
                     version = self
                         .apis
-                        .get(&Api::ApiVersions)
+                        .get(&ApiKey::ApiVersions)
                         .map_or(0, |(_, max)| (*max).min(version - 1))
                         .max(0);
                 }
@@ -201,15 +201,7 @@ impl Connection {
     }
 
     /// Returns the API versions that the broker supports.
-    pub fn ranges(&self) -> ApiRanges {
-        self.apis
-            .iter()
-            .filter_map(|(api, range)| Some((ApiKey::try_from(api.number()).ok()?, *range)))
-            .collect_map()
-    }
-
-    /// Like [`Self::ranges`], including the APIs that [`ApiKey`] lacks.
-    pub fn supported_apis(&self) -> &BTreeMap<Api, (i16, i16)> {
+    pub fn api_versions(&self) -> &ApiRanges {
         &self.apis
     }
 
@@ -230,11 +222,11 @@ impl Connection {
     }
 
     /// Returns the highest version up to `max_version` that both sides support.
-    pub fn version<R: ApiRequest>(&self, max_version: i16) -> Result<i16, ClientError> {
-        self.common_version(R::API, max_version)
+    pub fn version<R: Request>(&self, max_version: i16) -> Result<i16, ClientError> {
+        self.common_version(R::KEY, max_version)
     }
 
-    fn common_version(&self, api: Api, max_version: i16) -> Result<i16, ClientError> {
+    fn common_version(&self, api: ApiKey, max_version: i16) -> Result<i16, ClientError> {
         let (client_min, client_max) = api.versions();
         let name = api.name();
         let (min, max) =
@@ -254,7 +246,7 @@ impl Connection {
     }
 
     /// Sends a request in the highest common version, and waits for its response.
-    pub async fn call<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
+    pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         let pending = self.submit(i16::MAX, request, Vec::new()).await?;
         self.receive(pending).await
     }
@@ -263,7 +255,7 @@ impl Connection {
     ///
     /// `records` has the bytes of the request's
     /// [`Records::Elsewhere`](crate::wire::codec::Records), by slot. They are not copied.
-    pub async fn submit<R: ApiRequest>(
+    pub async fn submit<R: Request>(
         &self,
         max_version: i16,
         request: &R,
@@ -279,7 +271,7 @@ impl Connection {
     ///
     /// A timeout closes the connection, since later responses would have to wait behind the missing
     /// one.
-    pub async fn receive<R: ApiRequest>(
+    pub async fn receive<R: Request>(
         &self,
         Pending(in_flight, _): Pending<R>,
     ) -> Result<R::Response, ClientError> {
@@ -290,7 +282,7 @@ impl Connection {
 
     /// Sends a request that gets no response (Produce with `acks=0`), and waits until it is
     /// written.
-    pub async fn send_without_response<R: ApiRequest>(
+    pub async fn send_without_response<R: Request>(
         &self,
         max_version: i16,
         request: &R,
@@ -354,7 +346,7 @@ impl Connection {
         let Encoded { api, version, correlation_id, parts, expects_response } = request;
         let _session_guard = match &self.sasl_session {
             // The SASL requests are the re-authentication, which already holds the lock.
-            Some(session) if api != Api::SaslHandshake && api != Api::SaslAuthenticate => {
+            Some(session) if api != ApiKey::SaslHandshake && api != ApiKey::SaslAuthenticate => {
                 match session.lock_authenticated(self).await {
                     Ok(guard) => Some(guard),
                     Err(reason) => {
@@ -402,7 +394,7 @@ impl Connection {
     }
 
     /// Decodes a response and applies its throttle time.
-    pub(super) fn decode<R: ApiRequest>(
+    pub(super) fn decode<R: Request>(
         &self,
         version: i16,
         frame: Bytes,
@@ -417,10 +409,10 @@ impl Connection {
         Ok(response)
     }
 
-    fn parse<R: ApiRequest>(&self, version: i16, frame: Bytes) -> Result<R::Response, ClientError> {
+    fn parse<R: Request>(&self, version: i16, frame: Bytes) -> Result<R::Response, ClientError> {
         let malformed = |source| ClientError::Malformed {
             address: self.address.clone(),
-            api: R::API.name(),
+            api: R::KEY.name(),
             source,
         };
         decode_response::<R>(version, frame).map(|(_, response)| response).map_err(malformed)
@@ -448,7 +440,7 @@ impl Connection {
         }
     }
 
-    fn time_out(&self, api: Api, after: Duration) -> ClientError {
+    fn time_out(&self, api: ApiKey, after: Duration) -> ClientError {
         self.close("a request timed out");
         ClientError::Timeout {
             what: format!("{} to {}", api.name(), self.address),
@@ -457,7 +449,7 @@ impl Connection {
         }
     }
 
-    fn disconnected(&self, api: Api) -> ClientError {
+    fn disconnected(&self, api: ApiKey) -> ClientError {
         self.diagnostics
             .record_connect(&self.address, self.state.closed.get().and_then(|closed| closed.cause));
         ClientError::Disconnected {
@@ -489,10 +481,10 @@ pub(super) fn api_versions_request() -> ApiVersionsRequest {
 
 /// OffsetFetch 10 identifies topics only by id, and InitProducerId 6 needs an unreleased broker
 /// feature.
-fn highest_usable_version(api: Api) -> i16 {
-    if api == Api::OffsetFetch {
+fn highest_usable_version(api: ApiKey) -> i16 {
+    if api == ApiKey::OffsetFetch {
         9
-    } else if api == Api::InitProducerId {
+    } else if api == ApiKey::InitProducerId {
         5
     } else {
         i16::MAX
@@ -523,7 +515,6 @@ mod tests {
 
     use super::*;
     use crate::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
-    use crate::wire::header::write_response_header;
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -541,14 +532,14 @@ mod tests {
         let config = ClientConfig { request_timeout: TIMEOUT, ..ClientConfig::default() };
         let mut connection =
             Connection::start(socket, reset_on_close, "h:1", &config, Diagnostics::default());
-        connection.apis = [(Api::Heartbeat, Api::Heartbeat.versions())].into();
+        connection.apis = [(ApiKey::Heartbeat, ApiKey::Heartbeat.versions())].into();
         connection
     }
 
     fn response_frame(correlation_id: i32, throttle_time_ms: i32) -> Vec<u8> {
         let (_, version) = ApiKey::Heartbeat.versions();
         let mut out = Writer::default();
-        write_response_header(ApiKey::Heartbeat, version, correlation_id, &mut out);
+        ApiKey::Heartbeat.write_response_header(version, correlation_id, &mut out);
         HeartbeatResponse { throttle_time_ms, ..HeartbeatResponse::default() }
             .put(ApiKey::Heartbeat.version(version), &mut out);
         [&u32::try_from(out.bytes.len()).expect("is short").to_be_bytes()[..], &out.bytes].concat()

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::metadata::address;
 use super::{Boxed, Client, ClientError, Target, Topics, lock};
 use crate::types::BrokerId;
-use crate::wire::api::ApiRequest;
+use crate::wire::api::Request;
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use crate::wire::error::ErrorCode;
 
@@ -104,7 +104,7 @@ impl Client {
     ///
     /// Any final response counts as success, because a coordinator that rejects the request does
     /// not know the member.
-    pub(crate) async fn leave_group<R: ApiRequest<Response: Send> + Sync>(
+    pub(crate) async fn leave_group<R: Request<Response: Send> + Sync>(
         &self,
         group: &str,
         request: &R,

@@ -43,7 +43,7 @@ use crate::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRespon
 use crate::wire::codec::{Reader, Wire, Writer};
 use crate::wire::consumer_protocol::Subscription;
 use crate::wire::error::ErrorCode;
-use crate::wire::header::{RequestHeader, write_response_header};
+use crate::wire::header::RequestHeader;
 use crate::wire::records::BatchView;
 
 /// Chooses the error code for a request, given all requests received so far, including this one.
@@ -168,7 +168,7 @@ impl FakeBroker {
             }
 
             let mut out = Writer::default();
-            write_response_header(api, header.version, header.correlation_id, &mut out);
+            api.write_response_header(header.version, header.correlation_id, &mut out);
             self.write_response(
                 api,
                 header.version,

@@ -26,7 +26,7 @@ use super::{
     Topics, lock,
 };
 use crate::types::BrokerId;
-use crate::wire::api::ApiRequest;
+use crate::wire::api::Request;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug)]
@@ -58,7 +58,7 @@ pub(crate) struct Outcome<T> {
 /// A request with its target and options. By default it is sent once, on a
 /// [`ConnectionClass::General`] connection.
 #[must_use]
-pub(crate) struct RequestBuilder<'a, R: ApiRequest> {
+pub(crate) struct RequestBuilder<'a, R: Request> {
     client: &'a Client,
     target: Target<'a>,
     options: Options,
@@ -99,7 +99,7 @@ trait Exchange: Sync {
     ) -> Result<ErrorCode, ClientError>;
 }
 
-struct TypedExchange<'a, R: ApiRequest> {
+struct TypedExchange<'a, R: Request> {
     request: &'a R,
     error_code: fn(&R::Response) -> i16,
     response: Mutex<Option<R::Response>>,
@@ -117,7 +117,7 @@ struct Call<'a> {
 }
 
 impl Client {
-    pub(crate) fn request<'a, R: ApiRequest>(
+    pub(crate) fn request<'a, R: Request>(
         &'a self,
         target: Target<'a>,
         request: &'a R,
@@ -147,7 +147,7 @@ impl Options {
     }
 }
 
-impl<'a, R: ApiRequest<Response: Send> + Sync> RequestBuilder<'a, R> {
+impl<'a, R: Request<Response: Send> + Sync> RequestBuilder<'a, R> {
     pub fn class(mut self, class: ConnectionClass) -> Self {
         self.options.class = class;
         self
@@ -225,7 +225,7 @@ impl<'a, R: ApiRequest<Response: Send> + Sync> RequestBuilder<'a, R> {
     }
 }
 
-impl<R: ApiRequest<Response: Send> + Sync> Exchange for TypedExchange<'_, R> {
+impl<R: Request<Response: Send> + Sync> Exchange for TypedExchange<'_, R> {
     fn request(&self) -> &dyn AnyRequest {
         self.request
     }

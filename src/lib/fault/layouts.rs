@@ -3,7 +3,7 @@
 
 use super::walk::{Layout, Target, Walk};
 use crate::types::Uuid;
-use crate::wire::api::{self, Api, ApiRequest};
+use crate::wire::api::{self, ApiKey, Request};
 use crate::wire::error::ErrorCode;
 
 const NOTHING: u8 = 0;
@@ -14,7 +14,7 @@ pub(super) const TXN: u8 = 8;
 const PARTITIONS: u8 = TOPIC | PARTITION;
 
 /// Returns the layout of an API, or `None` for an inter-broker API.
-pub fn layout_of(api: Api) -> Option<&'static Layout> {
+pub fn layout_of(api: ApiKey) -> Option<&'static Layout> {
     LAYOUTS.iter().find(|layout| layout.api == api)
 }
 
@@ -27,7 +27,7 @@ macro_rules! layouts {
     ) => {
         #[allow(unused_variables)]
         pub(super) const LAYOUTS: &[Layout] = &[$($(Layout {
-            api: <api::$module::$name as ApiRequest>::API,
+            api: <api::$module::$name as Request>::KEY,
             keys: $keys,
             run: |walk| walk.apply::<api::$module::$name>(|$request, $response, $walk| { $body; }),
         },)+)*];
@@ -466,7 +466,7 @@ layouts! { |request, response, walk|
             // This error comes in version 0, with the range that the client may retry with
             // (KIP-511).
             let range = add(&mut response.api_keys);
-            range.api_key = Api::ApiVersions.number();
+            range.api_key = ApiKey::ApiVersions.number();
             range.max_version = (walk.version - 1).max(0);
             walk.version = 0;
         };

@@ -8,15 +8,19 @@ use serde::{Deserialize, Serialize};
 use super::layouts::{GROUP, LAYOUTS, PARTITION, TOPIC, TXN, layout_of};
 use super::{LAUNCHER_CLIENT_ID, Target};
 use crate::types::TopicName;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::error::ErrorCode;
 
 const DURATION_MAX: Duration = Duration::from_secs(3600);
 /// Error codes are looked up by name among the numbers below this.
 const ERROR_CODES_END: i16 = 256;
 /// The APIs whose responses have no throttle time.
-const UNTHROTTLED: [Api; 4] =
-    [Api::SaslHandshake, Api::SaslAuthenticate, Api::WriteTxnMarkers, Api::DescribeQuorum];
+const UNTHROTTLED: [ApiKey; 4] = [
+    ApiKey::SaslHandshake,
+    ApiKey::SaslAuthenticate,
+    ApiKey::WriteTxnMarkers,
+    ApiKey::DescribeQuorum,
+];
 /// The errors that may follow a write. Clients resend the same batch after them, or count it as
 /// stored. After any other, some clients give its sequence numbers to new records, which the log
 /// would acknowledge as duplicates without storing them.
@@ -77,7 +81,7 @@ pub struct RequestFault {
 /// The requests that a fault or a trace applies to. Every field that is set must match.
 #[derive(Clone, Debug)]
 pub struct Filter {
-    pub(crate) api: Option<Api>,
+    pub(crate) api: Option<ApiKey>,
     pub(crate) topic: Option<String>,
     pub(crate) partition: Option<u32>,
     pub(crate) group: Option<String>,
@@ -144,7 +148,7 @@ impl FaultSpec {
 
         // This error tells a producer that its records are stored, so they must be.
         let claims_write = action == Action::Error(ErrorCode::DuplicateSequenceNumber)
-            && filter.api.is_none_or(|api| api == Api::Produce);
+            && filter.api.is_none_or(|api| api == ApiKey::Produce);
         Ok(RequestFault {
             filter,
             action,
@@ -202,7 +206,7 @@ impl RequestFault {
 
 impl Action {
     /// Returns whether the action is possible for requests of `api`.
-    pub fn applies_to(self, api: Api) -> bool {
+    pub fn applies_to(self, api: ApiKey) -> bool {
         !(matches!(self, Action::Throttle(_)) && UNTHROTTLED.contains(&api))
     }
 
@@ -235,7 +239,7 @@ impl fmt::Display for Action {
 
 impl Filter {
     /// Checks the fields that need no decoding of the request's body.
-    pub(crate) fn matches_header(&self, node: i32, api: Api, client_id: &str) -> bool {
+    pub(crate) fn matches_header(&self, node: i32, api: ApiKey, client_id: &str) -> bool {
         allows_number(self.node, Some(node))
             && self.api.is_none_or(|own| own == api)
             && allows(&self.client_id, Some(client_id))
@@ -270,7 +274,7 @@ impl fmt::Display for Filter {
 }
 
 fn check_after_write(filter: &Filter, action: Action) -> Result<(), String> {
-    let (Some(Api::Produce), Action::Error(code)) = (filter.api, action) else {
+    let (Some(ApiKey::Produce), Action::Error(code)) = (filter.api, action) else {
         return Err("'after-write' needs the API Produce and an error, such as REQUEST_TIMED_OUT"
             .to_owned());
     };
@@ -292,7 +296,7 @@ fn allows_number(wanted: Option<u32>, actual: Option<i32>) -> bool {
     wanted.is_none() || wanted.map(i64::from) == actual.map(i64::from)
 }
 
-fn parse_api(text: &str) -> Result<Api, String> {
+fn parse_api(text: &str) -> Result<ApiKey, String> {
     find_name("API", text, &FaultSpec::api_names()).map(|index| LAYOUTS[index].api)
 }
 

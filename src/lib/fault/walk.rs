@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::types::Uuid;
-use crate::wire::api::{Api, ApiRequest};
+use crate::wire::api::{ApiKey, Request};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer};
 use crate::wire::error::ErrorCode;
 
 /// What the requests of one API name, and where its responses have errors.
 pub struct Layout {
-    pub api: Api,
+    pub api: ApiKey,
     /// The kinds of names in a request, as bits.
     pub(super) keys: u8,
     pub(super) run: fn(&mut Walk<'_>) -> Result<(), DecodeError>,
@@ -144,11 +144,11 @@ impl<'a> Walk<'a> {
         Ok(self)
     }
 
-    pub(super) fn apply<R: ApiRequest>(
+    pub(super) fn apply<R: Request>(
         &mut self,
         edit: fn(&mut R, &mut R::Response, &mut Walk<'_>),
     ) -> Result<(), DecodeError> {
-        let version = R::API.version(self.version);
+        let version = R::KEY.version(self.version);
         let mut request = R::get(version, &mut Reader::of_client(self.request.clone()))?;
         let mut response = match &self.handled {
             Some(body) => R::Response::get(version, &mut Reader::new(body.clone()))?,
@@ -163,7 +163,7 @@ impl<'a> Walk<'a> {
         }
         if self.has_failed || self.handled.is_some() {
             // A layout may have changed the version.
-            response.put(R::API.version(self.version), &mut self.response.body);
+            response.put(R::KEY.version(self.version), &mut self.response.body);
             self.response.error_code = response.first_error_code();
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::api::{Api, ApiKey, ApiRequest};
+use super::api::{ApiKey, Request};
 use super::codec::{DecodeError, Nullable, Reader, Version, Wire, Writer};
 
 /// The header of a request.
@@ -28,7 +28,7 @@ impl RequestHeader {
         let version = i16::get(NON_FLEXIBLE, input)?;
         let correlation_id = i32::get(NON_FLEXIBLE, input)?;
         let client_id = String::get_nullable(NON_FLEXIBLE, input)?;
-        if Api::try_from(key).is_ok_and(|api| api.version(version).flexible) {
+        if ApiKey::try_from(key).is_ok_and(|api| api.version(version).flexible) {
             input.tagged(&mut |_, _| Ok(()))?;
         }
         Ok(RequestHeader { key, version, correlation_id, client_id })
@@ -40,13 +40,13 @@ impl RequestHeader {
         self.version.put(NON_FLEXIBLE, out);
         self.correlation_id.put(NON_FLEXIBLE, out);
         String::put_nullable(self.client_id.as_ref(), NON_FLEXIBLE, out);
-        if Api::try_from(self.key).is_ok_and(|api| api.version(self.version).flexible) {
+        if ApiKey::try_from(self.key).is_ok_and(|api| api.version(self.version).flexible) {
             out.put_uvarint(0);
         }
     }
 }
 
-impl Api {
+impl ApiKey {
     /// Writes a response header. That of ApiVersions never has a tagged section (KIP-511).
     pub fn write_response_header(self, version: i16, correlation_id: i32, out: &mut Writer) {
         correlation_id.put(NON_FLEXIBLE, out);
@@ -69,40 +69,26 @@ impl Api {
     }
 
     fn has_flexible_response_header(self, version: i16) -> bool {
-        self != Api::ApiVersions && self.version(version).flexible
+        self != ApiKey::ApiVersions && self.version(version).flexible
     }
 }
 
-/// [`Api::write_response_header`] for an [`ApiKey`].
-pub fn write_response_header(api: ApiKey, version: i16, correlation_id: i32, out: &mut Writer) {
-    api.api().write_response_header(version, correlation_id, out);
-}
-
-/// [`Api::read_response_header`] for an [`ApiKey`].
-pub fn read_response_header(
-    api: ApiKey,
-    version: i16,
-    input: &mut Reader,
-) -> Result<i32, DecodeError> {
-    api.api().read_response_header(version, input)
-}
-
 /// Encodes a request frame without its length prefix.
-pub fn encode_request<R: ApiRequest>(header: &RequestHeader, request: &R) -> Writer {
+pub fn encode_request<R: Request>(header: &RequestHeader, request: &R) -> Writer {
     let mut out = Writer::default();
     header.write(&mut out);
-    request.put(R::API.version(header.version), &mut out);
+    request.put(R::KEY.version(header.version), &mut out);
     out
 }
 
 /// Decodes a response frame without its length prefix. Returns the correlation id, which the caller
 /// must check, and the response.
-pub fn decode_response<R: ApiRequest>(
+pub fn decode_response<R: Request>(
     version: i16,
     frame: Bytes,
 ) -> Result<(i32, R::Response), DecodeError> {
     let mut input = Reader::new(frame);
-    let correlation_id = R::API.read_response_header(version, &mut input)?;
-    let response = R::Response::get(R::API.version(version), &mut input)?;
+    let correlation_id = R::KEY.read_response_header(version, &mut input)?;
+    let response = R::Response::get(R::KEY.version(version), &mut input)?;
     Ok((correlation_id, response))
 }

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, Message};
 
-use super::api::{self, Api};
+use super::api::{self, ApiKey};
 use super::codec::{DecodeError, Reader, Version, Wire, Writer};
 use super::sample::{Dice, Sample};
 
@@ -24,7 +24,7 @@ fn decode<T: Wire>(v: Version, bytes: Bytes) -> Result<T, DecodeError> {
 #[derive(Default)]
 pub(super) struct Compared {
     compared: usize,
-    unknown: Vec<(Api, &'static str, i16)>,
+    unknown: Vec<(ApiKey, &'static str, i16)>,
     wrong: Vec<String>,
 }
 
@@ -39,12 +39,12 @@ const NOT_IN_THE_ORACLE: [&str; 17] = [
     "WriteTxnMarkers response v2",
     "DescribeLogDirs request v5",
     "DescribeLogDirs response v5",
-    "AddRaftVoter request v1",
-    "AddRaftVoter response v1",
     "ShareFetch request v2",
     "ShareFetch response v2",
     "ShareAcknowledge request v2",
     "ShareAcknowledge response v2",
+    "AddRaftVoter request v1",
+    "AddRaftVoter response v1",
     "DescribeShareGroupOffsets request v1",
     "DescribeShareGroupOffsets response v1",
 ];
@@ -52,7 +52,7 @@ const NOT_IN_THE_ORACLE: [&str; 17] = [
 const SAMPLES_PER_VERSION: u64 = 24;
 
 impl Compared {
-    pub(super) fn message<Ours, Theirs>(&mut self, api: Api, side: &'static str)
+    pub(super) fn message<Ours, Theirs>(&mut self, api: ApiKey, side: &'static str)
     where
         Ours: Wire + Sample + PartialEq + Debug,
         Theirs: Message + Encodable + Decodable + Debug,
@@ -134,7 +134,7 @@ pub(super) struct Sampled<'a> {
 pub(super) type EachSample<'a> = dyn FnMut(&Sampled<'_>) + 'a;
 
 pub(super) fn samples<T: Wire + Sample + PartialEq + Debug>(
-    api: Api,
+    api: ApiKey,
     side: &'static str,
     dice: &mut Dice,
     each: &mut EachSample<'_>,
@@ -193,7 +193,7 @@ fn truncated_or_corrupt_messages_never_panic() {
 
 #[test]
 fn unknown_tagged_fields_are_skipped() {
-    let v = Api::Metadata.version(12);
+    let v = ApiKey::Metadata.version(12);
     let request = super::api::k03_metadata::MetadataRequest::sample(v, &mut Dice::new(3));
     let mut bytes = encode(&request, v).to_vec();
     assert_eq!(bytes.pop(), Some(0), "no tagged fields yet");
@@ -211,7 +211,7 @@ fn long_error_message_is_truncated_in_every_version() {
         ..ResponseResource::default()
     };
     for number in [0, 2] {
-        let v = Api::AlterConfigs.version(number);
+        let v = ApiKey::AlterConfigs.version(number);
         let read: ResponseResource = decode(v, encode(&response, v)).expect("is whole");
         assert_eq!(read.error_message, Some("é".repeat(16_383)));
     }

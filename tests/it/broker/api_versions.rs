@@ -5,10 +5,10 @@ use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k18_api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature,
 };
-use klog::wire::api::{Api, ApiKey, Request};
+use klog::wire::api::{ApiKey, Request};
 use klog::wire::codec::{Reader, Wire, Writer};
 use klog::wire::error::ErrorCode;
-use klog::wire::header::{RequestHeader, write_response_header};
+use klog::wire::header::RequestHeader;
 
 use crate::support::Node;
 use crate::support::raw::RawConnection;
@@ -88,13 +88,13 @@ fn ranges_include_versions_that_clients_assume() {
 #[test]
 fn ranges_match_kafka_4_3() {
     for range in ranges(&Node::start()) {
-        let key = Api::try_from(range.api_key).unwrap();
+        let key = ApiKey::try_from(range.api_key).unwrap();
         let (mut first, mut last) = key.versions();
         match key {
             // Old librdkafka compresses only if Produce v0 is advertised. InitProducerId v6 is not
             // stable in Kafka 4.3.
-            Api::Produce => first = 0,
-            Api::InitProducerId => last = 5,
+            ApiKey::Produce => first = 0,
+            ApiKey::InitProducerId => last = 5,
             _ => (),
         }
         assert_eq!((range.min_version, range.max_version), (first, last), "{}", key.name());
@@ -247,7 +247,7 @@ fn features_at_their_default_are_not_written() {
     let tagged = [2, 0, 8, 2, 2, b'f', 0, 1, 0, 2, 0, 1, 8, 0, 0, 0, 0, 0, 0, 0, 0];
     assert_eq!(encode(&with)[7..], tagged);
     let mut out = Writer::default();
-    write_response_header(ApiKey::ApiVersions, 4, 9, &mut out);
+    ApiKey::ApiVersions.write_response_header(4, 9, &mut out);
     assert_eq!(out.bytes, [0, 0, 0, 9]);
     assert_eq!(
         RequestHeader::read(&mut Reader::new(Bytes::from(header(18, 3, 9, true))))

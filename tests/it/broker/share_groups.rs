@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klog::types::{Offset, TopicId};
 use klog::wire::api::{
-    ApiRequest, k19_create_topics as create, k27_write_txn_markers as markers,
+    Request, k19_create_topics as create, k27_write_txn_markers as markers,
     k30_create_acls as acls, k44_incremental_alter_configs as configs,
     k49_alter_client_quotas as quotas, k76_share_group_heartbeat as heartbeat,
     k77_share_group_describe as describe, k78_share_fetch as fetch,
@@ -140,16 +140,16 @@ impl Queue {
     }
 
     /// Sends a request to the leader of `topic` until it succeeds.
-    fn succeed<R: ApiRequest>(&self, topic: &str, request: &R) -> R::Response {
+    fn succeed<R: Request>(&self, topic: &str, request: &R) -> R::Response {
         let attempt = || {
-            Some(self.connect(topic).call(R::API.versions().1, request))
+            Some(self.connect(topic).call(R::KEY.versions().1, request))
                 .filter(|response| response.first_error_code().is_none())
         };
-        until(R::API.name(), TEST_TIMEOUT, attempt)
+        until(R::KEY.name(), TEST_TIMEOUT, attempt)
     }
 
-    fn error<R: ApiRequest>(&self, request: &R) -> ErrorCode {
-        error_of(&self.connect(OFFSETS).call(R::API.versions().1, request))
+    fn error<R: Request>(&self, request: &R) -> ErrorCode {
+        error_of(&self.connect(OFFSETS).call(R::KEY.versions().1, request))
     }
 
     /// The batch is large enough to be sent with `sendfile`.

@@ -24,7 +24,7 @@ use klog::wire::api::k30002_forward::{ANSWERED, ForwardRequest};
 use klog::wire::api::{ApiKey, Request, k55_describe_quorum as k55};
 use klog::wire::codec::{Reader, Wire as _};
 use klog::wire::error::ErrorCode;
-use klog::wire::header::{RequestHeader, encode_request, read_response_header};
+use klog::wire::header::{RequestHeader, encode_request};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -671,7 +671,7 @@ async fn forwarded<R: Request>(
     };
     assert_eq!(response.outcome, ANSWERED);
     let mut input = Reader::new(response.frame);
-    read_response_header(R::KEY, version, &mut input).unwrap();
+    R::KEY.read_response_header(version, &mut input).unwrap();
     R::Response::get(R::KEY.version(version), &mut input).unwrap()
 }
 

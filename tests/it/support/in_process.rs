@@ -11,7 +11,7 @@ use klog::broker::{ClusterConfig, ListenerConfig, Server, ServerConfig};
 use klog::client::peer::{FaultGate, PeerConnection, Secret};
 use klog::config::{self, Settings};
 use klog::types::BrokerId;
-use klog::wire::api::ApiRequest;
+use klog::wire::api::Request;
 use klog::wire::api::k30003_faults::FaultsRequest;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
@@ -241,7 +241,7 @@ impl InProcessCluster {
     }
 
     /// Sends a request to a node's client listener.
-    pub async fn call<R: ApiRequest>(&self, number: i32, version: i16, request: &R) -> R::Response {
+    pub async fn call<R: Request>(&self, number: i32, version: i16, request: &R) -> R::Response {
         let stream = TcpStream::connect(self.addresses[&number]).await.unwrap();
         let client = PeerConnection::over(stream, id(number), FaultGate::open());
         timeout(TEST_TIMEOUT, client.call(version, request))

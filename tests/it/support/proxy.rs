@@ -14,7 +14,7 @@ use klog::wire::api::k00_produce::{
 use klog::wire::api::{ApiKey, Request};
 use klog::wire::codec::{Reader, Wire as _, Writer};
 use klog::wire::error::ErrorCode;
-use klog::wire::header::{RequestHeader, encode_request, write_response_header};
+use klog::wire::header::{RequestHeader, encode_request};
 
 use super::node::Node;
 use super::wait::{TEST_TIMEOUT, until};
@@ -292,7 +292,7 @@ fn decode_request<R: Request>(request: &[u8]) -> (RequestHeader, R) {
 
 fn encode_response<R: Request>(header: &RequestHeader, response: &R::Response) -> Vec<u8> {
     let mut out = Writer::default();
-    write_response_header(R::KEY, header.version, header.correlation_id, &mut out);
+    R::KEY.write_response_header(header.version, header.correlation_id, &mut out);
     response.put(R::KEY.version(header.version), &mut out);
     out.bytes
 }

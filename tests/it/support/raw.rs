@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klog::wire::api::ApiRequest;
+use klog::wire::api::Request;
 use klog::wire::api::k03_metadata::{self, MetadataRequest};
 use klog::wire::api::k19_create_topics::{self, CreateTopicsRequest};
 use klog::wire::codec::{Reader, Wire};
@@ -72,10 +72,10 @@ impl RawConnection {
     }
 
     /// Sends a request and returns its correlation id.
-    pub fn send<R: ApiRequest>(&mut self, version: i16, request: &R) -> io::Result<i32> {
+    pub fn send<R: Request>(&mut self, version: i16, request: &R) -> io::Result<i32> {
         self.correlation_id += 1;
         let header = RequestHeader {
-            key: R::API.number(),
+            key: R::KEY.number(),
             version,
             correlation_id: self.correlation_id,
             client_id: Some("by hand".to_owned()),
@@ -85,7 +85,7 @@ impl RawConnection {
     }
 
     /// Sends requests in one write and returns their correlation ids.
-    pub fn send_pipelined<R: ApiRequest>(
+    pub fn send_pipelined<R: Request>(
         &mut self,
         version: i16,
         requests: &[R],
@@ -95,14 +95,14 @@ impl RawConnection {
     }
 
     /// Encodes requests as frames. Returns the bytes and the correlation ids.
-    pub fn frames<R: ApiRequest>(&mut self, version: i16, requests: &[R]) -> (Vec<u8>, Vec<i32>) {
+    pub fn frames<R: Request>(&mut self, version: i16, requests: &[R]) -> (Vec<u8>, Vec<i32>) {
         let mut bytes = Vec::new();
         let mut ids = Vec::new();
         for request in requests {
             self.correlation_id += 1;
             ids.push(self.correlation_id);
             let header = RequestHeader {
-                key: R::API.number(),
+                key: R::KEY.number(),
                 version,
                 correlation_id: self.correlation_id,
                 client_id: Some("by hand".to_owned()),
@@ -116,17 +116,17 @@ impl RawConnection {
 
     /// Reads the next response and its correlation id. Returns `None` if the peer has closed the
     /// connection.
-    pub fn read<R: ApiRequest>(&mut self, version: i16) -> io::Result<Option<(i32, R::Response)>> {
+    pub fn read<R: Request>(&mut self, version: i16) -> io::Result<Option<(i32, R::Response)>> {
         let Some(frame) = self.read_frame()? else { return Ok(None) };
         let mut input = Reader::new(frame);
-        let correlation_id = R::API.read_response_header(version, &mut input).unwrap();
-        let response = R::Response::get(R::API.version(version), &mut input).unwrap();
+        let correlation_id = R::KEY.read_response_header(version, &mut input).unwrap();
+        let response = R::Response::get(R::KEY.version(version), &mut input).unwrap();
         assert_eq!(input.left(), 0, "bytes after the response");
         Ok(Some((correlation_id, response)))
     }
 
     /// Sends a request and reads its response.
-    pub fn call<R: ApiRequest>(&mut self, version: i16, request: &R) -> R::Response {
+    pub fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let sent = self.send(version, request).unwrap();
         let (correlation_id, response) =
             self.read::<R>(version).unwrap().expect("the node closed the connection");

@@ -1,7 +1,7 @@
 //! Frames captured from Apache Kafka and ten clients decode and re-encode to the same bytes.
 
 use bytes::Bytes;
-use klog::wire::api::Api;
+use klog::wire::api::ApiKey;
 use klog::wire::codec::{Reader, Writer};
 use klog::wire::header::RequestHeader;
 
@@ -13,12 +13,12 @@ fn check(line: &str) -> Result<bool, String> {
     let request = Bytes::from(unhex(words[2]));
     let mut input = Reader::new(request.clone());
     let header = RequestHeader::read(&mut input).map_err(|e| format!("request header: {e}"))?;
-    let Ok(api) = Api::try_from(header.key) else { return Ok(false) };
+    let Ok(api) = ApiKey::try_from(header.key) else { return Ok(false) };
     let body = request.slice(request.len() - input.left()..);
     let mut again = Writer::default();
     header.write(&mut again);
     assert_eq!(again.bytes, request[..request.len() - body.len()]);
-    if api == Api::ApiVersions && api.checked_version(header.version).is_err() {
+    if api == ApiKey::ApiVersions && api.checked_version(header.version).is_err() {
         // KIP-511: an unsupported version gets a v0 response.
         let body = Bytes::from(unhex(words[3])).slice(4..);
         let encoded =

@@ -9,7 +9,7 @@ use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k01_fetch::FetchResponse;
 use klog::wire::codec::{Reader, Wire};
-use klog::wire::header::{RequestHeader, read_response_header};
+use klog::wire::header::RequestHeader;
 use klog::wire::records::{
     Attributes, BatchBuilder, BatchOptions, BatchView, Compression, ControlType, DecompressedBatch,
     Header, ProducerStamp, Record, split_batches,
@@ -91,7 +91,7 @@ fn records_of(line: &str) -> Vec<Bytes> {
             return Vec::new();
         }
         let mut input = Reader::new(Bytes::from(unhex(words[3])));
-        read_response_header(api, header.version, &mut input).unwrap();
+        api.read_response_header(header.version, &mut input).unwrap();
         let response = FetchResponse::get(version, &mut input).unwrap();
         response
             .responses

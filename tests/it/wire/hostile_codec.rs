@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use klog::types::limits;
-use klog::wire::api::Api;
+use klog::wire::api::ApiKey;
 use klog::wire::codec::Reader;
 use klog::wire::header::RequestHeader;
 use klog::wire::records::{
@@ -19,7 +19,7 @@ use crate::support::random::{Xorshift, mutate};
 fn decode(request: &Bytes, response: Option<&Bytes>) {
     let mut input = Reader::new(request.clone());
     let Ok(header) = RequestHeader::read(&mut input) else { return };
-    let Ok(api) = Api::try_from(header.key) else { return };
+    let Ok(api) = ApiKey::try_from(header.key) else { return };
     let Some(response) = response else {
         api.reencode_request(header.version, request.slice(request.len() - input.left()..)).ok();
         return;
@@ -74,10 +74,10 @@ fn array_length_without_elements_allocates_nothing() {
     // Each body declares a huge array, such as 2^31-1 topics or 2^32-2 keys, and contains no
     // elements.
     for (api, version, body) in [
-        (Api::Metadata, 1, vec![0x7f, 0xff, 0xff, 0xff]),
-        (Api::FindCoordinator, 4, vec![0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
-        (Api::Metadata, 12, vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0]),
-        (Api::CreateTopics, 5, vec![0x80, 0x80, 0x01]),
+        (ApiKey::Metadata, 1, vec![0x7f, 0xff, 0xff, 0xff]),
+        (ApiKey::FindCoordinator, 4, vec![0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
+        (ApiKey::Metadata, 12, vec![0xff, 0xff, 0xff, 0xff, 0x0f, 0, 0, 0]),
+        (ApiKey::CreateTopics, 5, vec![0x80, 0x80, 0x01]),
     ] {
         let peak = peak_of(|| assert!(api.reencode_request(version, body.clone().into()).is_err()));
         assert!(peak < 1000, "{} v{version}: {peak}", api.name());
@@ -86,7 +86,7 @@ fn array_length_without_elements_allocates_nothing() {
     // memory.
     let mut body = 1_000_000i32.to_be_bytes().to_vec();
     body.resize(1_000_000, 0);
-    let peak = peak_of(|| drop(Api::Metadata.reencode_request(1, body.clone().into())));
+    let peak = peak_of(|| drop(ApiKey::Metadata.reencode_request(1, body.clone().into())));
     assert!(peak <= allowed(body.len()), "{peak}");
 }
 

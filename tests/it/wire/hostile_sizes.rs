@@ -9,7 +9,7 @@ use std::fs;
 
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::api::{
-    Api, k27_write_txn_markers as k27, k43_elect_leaders as k43,
+    ApiKey, k27_write_txn_markers as k27, k43_elect_leaders as k43,
     k45_alter_partition_reassignments as k45, k49_alter_client_quotas as k49,
     k51_alter_user_scram_credentials as k51,
 };
@@ -140,7 +140,7 @@ impl InflatedRequest<'_> {
     }
 
     /// Returns the growth of the node's peak memory while it handles this request, in KiB.
-    fn cost_kib(&self, node: &Node, api: Api) -> u64 {
+    fn cost_kib(&self, node: &Node, api: ApiKey) -> u64 {
         let mut frame = Writer::default();
         // The header has correlation id 0 and an empty client id.
         frame.put(&[api.number(), self.version.number, 0, 0, 0].map(i16::to_be_bytes).concat());
@@ -172,7 +172,7 @@ fn node() -> Node {
 }
 
 /// Describes the variants of one API version that use too much memory.
-fn expensive_variants(node: &Node, api: Api, version: i16, mut request: &str) -> Vec<String> {
+fn expensive_variants(node: &Node, api: ApiKey, version: i16, mut request: &str) -> Vec<String> {
     let fields = &fields(&mut request, version, 0);
     let mut found = Vec::new();
     for list in (0..fields.len()).filter(|at| fields[*at].is_list) {
@@ -216,13 +216,13 @@ fn no_small_request_allocates_much_memory() {
         .api_keys;
     // Run the deleting APIs last, so that the topic and group exist for the others.
     served.sort_by_key(|key| {
-        [Api::OffsetDelete, Api::DeleteGroups, Api::DeleteTopics]
+        [ApiKey::OffsetDelete, ApiKey::DeleteGroups, ApiKey::DeleteTopics]
             .iter()
             .position(|last| last.number() == key.api_key)
     });
     let mut found = Vec::new();
     for key in served {
-        let api = Api::try_from(key.api_key).unwrap();
+        let api = ApiKey::try_from(key.api_key).unwrap();
         let (_, message) = messages
             .split_once(&format!("\n{} {} ", key.api_key, api.name()))
             .expect("is written down");

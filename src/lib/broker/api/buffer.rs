@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::os::FileSlice;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::codec::{Wire, Writer};
 
 /// Encoded responses in request order.
@@ -31,7 +31,7 @@ impl ResponseBuffer {
     /// the index of the file region in `slices`.
     pub fn put(
         &mut self,
-        api: Api,
+        api: ApiKey,
         version: i16,
         correlation_id: i32,
         response: &impl Wire,

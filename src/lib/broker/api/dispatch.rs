@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::broker::state::quotas::Quotas;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::host::Instant;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::api::k18_api_versions::ResponseApiKey;
 use crate::wire::codec::Reader;
 use crate::wire::error::ErrorCode;
@@ -25,7 +25,7 @@ use super::reply::{Close, Reply, Responder, close_connection};
 
 pub use intercept::Interception;
 
-/// Each row is `Api module MIN..=MAX;`. The advertised versions and the routing come from the same
+/// Each row is `ApiKey module MIN..=MAX;`. The advertised versions and the routing come from the same
 /// row, so they cannot disagree.
 ///
 /// An `inline` handler has `fn begin`, which returns a [`Reply`]. Any other has `async fn handle`,
@@ -40,11 +40,11 @@ macro_rules! served {
         /// The version ranges that ApiVersions advertises, ordered by API key.
         pub const SERVED: &[ResponseApiKey] = &[$(
             $(ResponseApiKey {
-                api_key: Api::$inline_name as i16,
+                api_key: ApiKey::$inline_name as i16,
                 min_version: $inline_min,
                 max_version: $inline_max,
             },)*
-            $(ResponseApiKey { api_key: Api::$name as i16, min_version: $min, max_version: $max },)*
+            $(ResponseApiKey { api_key: ApiKey::$name as i16, min_version: $min, max_version: $max },)*
         )*];
 
         fn call_handler(
@@ -55,11 +55,11 @@ macro_rules! served {
             coalescer: &mut WriteCoalescer,
         ) -> Result<Reply, Close> {
             match responder.api {
-                $($(Api::$inline_name => {
+                $($(ApiKey::$inline_name => {
                     let request = responder.decode(cx, body)?;
                     $inline_module::begin(cx, responder, request, out, coalescer)
                 })*)*
-                $($(Api::$name => {
+                $($(ApiKey::$name => {
                     let request = responder.decode(cx, body)?;
                     let cx = Arc::clone(cx);
                     Ok(Reply::Pending(Box::pin(async move {
@@ -185,8 +185,8 @@ fn route(
         *cx = Arc::new(Context { client_id: client_id.into(), ..Context::clone(cx) });
     }
 
-    let api =
-        Api::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
+    let api = ApiKey::try_from(header.key)
+        .map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
     let responder = Responder::new(cx, api, &header, request_bytes);
     if cx.inside {
         let reply = if internal::serves(api) {
@@ -198,7 +198,7 @@ fn route(
         return Ok(internal::in_order(cx, api, coalescer.connection_number, reply));
     }
 
-    if matches!(api, Api::Fetch | Api::ShareFetch) && cx.node.interceptor.is_local_cluster() {
+    if matches!(api, ApiKey::Fetch | ApiKey::ShareFetch) && cx.node.interceptor.is_local_cluster() {
         return Interception::begin_fetch(cx, responder, body, out, coalescer);
     }
 
@@ -230,7 +230,7 @@ fn serve(
     if is_supported(api, version) {
         // The metadata of an isolated node may be stale. Closing the connection makes the client
         // try another broker.
-        if api == Api::Metadata && cx.node.quorum.is_cut_off() {
+        if api == ApiKey::Metadata && cx.node.quorum.is_cut_off() {
             return Err(Close);
         }
         if forward::is_forwarded(api) {
@@ -240,7 +240,7 @@ fn serve(
         return call_handler(cx, responder, body, out, coalescer);
     }
 
-    if api == Api::ApiVersions {
+    if api == ApiKey::ApiVersions {
         let response = k18_api_versions::unknown_version(served);
         out.put(api, 0, correlation_id, &response, &[]);
         out.error_code = Some(response.error_code);
@@ -258,12 +258,12 @@ fn serve(
     Err(responder.reject(cx, ErrorCode::UnsupportedVersion, reason))
 }
 
-fn is_supported(api: Api, version: i16) -> bool {
+fn is_supported(api: ApiKey, version: i16) -> bool {
     api.checked_version(version).is_ok()
         && versions_of(api).is_some_and(|it| (it.min_version..=it.max_version).contains(&version))
 }
 
-fn versions_of(api: Api) -> Option<&'static ResponseApiKey> {
+fn versions_of(api: ApiKey) -> Option<&'static ResponseApiKey> {
     SERVED.iter().find(|served| served.api_key == api as i16)
 }
 
@@ -276,7 +276,7 @@ fn begin_locally(
     let request_bytes = frame.len();
     let mut body = Reader::of_client(frame);
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-    let api = Api::try_from(header.key).map_err(|_| Close)?;
+    let api = ApiKey::try_from(header.key).map_err(|_| Close)?;
     let served = versions_of(api).ok_or(Close)?;
     if !forward::is_forwarded(api)
         || !(served.min_version..=served.max_version).contains(&header.version)
@@ -301,9 +301,11 @@ mod tests {
             assert!(pair[0].api_key < pair[1].api_key);
         }
         for served in SERVED {
-            let (first, last) = Api::try_from(served.api_key).expect("a key of ours").versions();
+            let (first, last) = ApiKey::try_from(served.api_key).expect("a key of ours").versions();
             assert!(served.max_version <= last);
-            assert!(Api::try_from(served.api_key).ok().and_then(crate::fault::layout_of).is_some());
+            assert!(
+                ApiKey::try_from(served.api_key).ok().and_then(crate::fault::layout_of).is_some()
+            );
             assert!((served.api_key as usize) < crate::broker::telemetry::requests::API_KEYS_END);
             // Only Produce advertises a minimum version that it rejects.
             assert!(served.min_version >= first || served.api_key == 0);

@@ -12,14 +12,14 @@ use crate::broker::state::quotas::Quotas;
 use crate::host::Instant;
 use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
 use crate::types::{Clock, SystemClock, Tick};
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 
 use super::context::Context;
 
 /// The size of one request and its response, for quota accounting.
 pub struct RequestUsage {
     /// The request's API.
-    pub api: Api,
+    pub api: ApiKey,
     /// The size of the request.
     pub request_bytes: usize,
     /// The size of the records in the response.
@@ -76,13 +76,13 @@ impl Quotas {
         let now = clock.tick();
         let mut state = self.state();
         let spent = match usage.api {
-            Api::Produce => state.ledger.spend(
+            ApiKey::Produce => state.ledger.spend(
                 now,
                 QuotaKey::ProducerByteRate,
                 quota_client(cx),
                 usage.request_bytes as f64,
             ),
-            Api::Fetch | Api::ShareFetch => state.ledger.spend(
+            ApiKey::Fetch | ApiKey::ShareFetch => state.ledger.spend(
                 now,
                 QuotaKey::ConsumerByteRate,
                 quota_client(cx),

@@ -9,7 +9,7 @@ use crate::broker::telemetry::notices::CloseReason;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::host::Instant;
 use crate::os::FileSlice;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::codec::{Reader, Wire};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::RequestHeader;
@@ -80,7 +80,7 @@ const REQUEST_LOG: &str = "klog::request";
 /// metrics and the request log.
 #[derive(Clone, Copy)]
 pub struct Responder {
-    pub api: Api,
+    pub api: ApiKey,
     pub version: i16,
     pub correlation_id: i32,
     /// The throttle time that a request fault injects.
@@ -94,7 +94,12 @@ pub struct Responder {
 
 impl Responder {
     /// Creates the responder for a request that has just arrived.
-    pub fn new(cx: &Context, api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
+    pub fn new(
+        cx: &Context,
+        api: ApiKey,
+        header: &RequestHeader,
+        request_bytes: usize,
+    ) -> Responder {
         let metrics = metrics_of(cx);
         if let Some(metrics) = metrics {
             metrics.received(api, request_bytes);
@@ -104,7 +109,7 @@ impl Responder {
     }
 
     /// Creates the responder for a forwarded request, which the node that received it records.
-    pub fn unrecorded(api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
+    pub fn unrecorded(api: ApiKey, header: &RequestHeader, request_bytes: usize) -> Responder {
         let RequestHeader { version, correlation_id, .. } = *header;
         Responder {
             api,

@@ -17,7 +17,7 @@ use crate::types::limits::{
     DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, LOG_LINES_QUEUED_MAX,
 };
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 
 use super::incidents::{Incident, RateLimiter};
 
@@ -274,17 +274,17 @@ pub(crate) enum FileOperation {
 pub(crate) enum CloseReason {
     #[error("{} version {version} is too old (the minimum is {min}, as in Apache Kafka 4); upgrade \
          the client library", api.name())]
-    TooOld { api: Api, version: i16, min: i16 },
+    TooOld { api: ApiKey, version: i16, min: i16 },
     #[error("the {} version is above the maximum of {max}; the client must use a version \
          advertised by ApiVersions", api.name())]
-    TooNew { api: Api, max: i16 },
+    TooNew { api: ApiKey, max: i16 },
     #[error(
         "it used an API that klog does not support or advertise, such as streams groups or \
          delegation tokens"
     )]
     UnsupportedApi,
     #[error("malformed {} request", .0.name())]
-    Malformed(Api),
+    Malformed(ApiKey),
     #[error("it uses TLS on a listener without TLS (see ssl.keystore.location)")]
     Tls,
     #[error("it does not use TLS; set security.protocol=SSL or SASL_SSL on the client")]

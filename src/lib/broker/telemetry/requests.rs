@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 
 /// Upper bounds of the latency buckets, in microseconds.
 pub const BUCKETS_US: [u64; 12] =
@@ -51,13 +51,13 @@ impl RequestMetrics {
     }
 
     /// Counts a request on arrival, because its client may disconnect before the response.
-    pub(crate) fn received(&self, api: Api, bytes_len: usize) {
-        if api == Api::Produce {
+    pub(crate) fn received(&self, api: ApiKey, bytes_len: usize) {
+        if api == ApiKey::Produce {
             self.produce_bytes.fetch_add(bytes_len as u64, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn completed(&self, api: Api, latency_us: u64) {
+    pub(crate) fn completed(&self, api: ApiKey, latency_us: u64) {
         let Some(histogram) = self.latencies.get(api as usize) else { return };
         histogram.total_us.fetch_add(latency_us, Ordering::Relaxed);
         let bucket =

@@ -11,7 +11,7 @@ use crate::client::metadata::address;
 use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Target, Topics};
 use crate::host::JoinSet;
 use crate::types::{BrokerId, OrderBy as _, TopicPartition};
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::wire::api::k60_describe_cluster::{DescribeClusterRequest, ResponseBroker};
 
@@ -98,8 +98,8 @@ impl Admin {
         &self,
         broker: BrokerId,
     ) -> Result<Option<Vec<BrokerInfo>>, ClientError> {
-        let apis = self.supported_apis(broker).await?;
-        if apis.get(&Api::DescribeCluster).is_none_or(|(_, max)| *max < FENCED_BROKERS_VERSION) {
+        let apis = self.api_versions(broker).await?;
+        if apis.get(&ApiKey::DescribeCluster).is_none_or(|(_, max)| *max < FENCED_BROKERS_VERSION) {
             return Ok(None);
         }
         let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
@@ -124,17 +124,7 @@ impl Admin {
     /// Returns the API versions that a broker supports.
     pub async fn api_versions(&self, broker: BrokerId) -> Result<ApiRanges, ClientError> {
         let connection = self.client.connection_to(broker, ConnectionClass::General).await?;
-        Ok(connection.ranges())
-    }
-
-    /// Like [`Admin::api_versions`], including the APIs that were added after klog 0.1.0, such as
-    /// those of share groups.
-    pub async fn supported_apis(
-        &self,
-        broker: BrokerId,
-    ) -> Result<BTreeMap<Api, (i16, i16)>, ClientError> {
-        let connection = self.client.connection_to(broker, ConnectionClass::General).await?;
-        Ok(connection.supported_apis().clone())
+        Ok(connection.api_versions().clone())
     }
 
     /// Returns the log directories and partition sizes of all brokers, and an error for each broker
@@ -257,7 +247,6 @@ fn log_dir(
 mod tests {
     use super::*;
     use crate::client::fake::FakeBroker;
-    use crate::wire::api::ApiKey;
     use crate::wire::error::ErrorCode;
 
     #[tokio::test]

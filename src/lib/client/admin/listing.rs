@@ -6,7 +6,7 @@ use super::super::{ClientError, PartitionInfo, Target, Topics, concurrently};
 use super::Admin;
 use crate::host::Instant;
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
-use crate::wire::api::ApiRequest;
+use crate::wire::api::Request;
 use crate::wire::error::ErrorCode;
 
 /// How many times a listing is attempted while coordinators keep moving.
@@ -51,7 +51,7 @@ impl Admin {
     /// others.
     ///
     /// `topic` is the coordinators' internal topic, and `code` returns a response's error code.
-    pub(super) async fn list_at_coordinators<R: ApiRequest<Response: Send> + Sync>(
+    pub(super) async fn list_at_coordinators<R: Request<Response: Send> + Sync>(
         &self,
         topic: &str,
         request: &R,
@@ -95,7 +95,7 @@ impl Admin {
 
     /// Sends `request` to one broker. Retries until the admin timeout if the broker is still
     /// loading or the response is lost.
-    async fn list_at_broker<R: ApiRequest<Response: Send> + Sync>(
+    async fn list_at_broker<R: Request<Response: Send> + Sync>(
         &self,
         broker: BrokerId,
         request: &R,

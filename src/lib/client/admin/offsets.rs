@@ -155,7 +155,7 @@ impl Admin {
                 continue;
             };
             if connection
-                .ranges()
+                .api_versions()
                 .get(&ApiKey::ListOffsets)
                 .is_some_and(|(_, max)| *max < MAX_TIMESTAMP_VERSION)
             {

@@ -23,7 +23,7 @@ use super::{PeerConnectionClass, PeerError};
 use crate::host::net::{OwnedDescriptor, OwnedReadHalf, Socket as _, TcpStream};
 use crate::host::{self, HashMap};
 use crate::types::{BrokerId, limits};
-use crate::wire::api::{ApiKey, ApiRequest};
+use crate::wire::api::{ApiKey, Request};
 use crate::wire::codec::{DecodeError, Reader, Wire};
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
@@ -332,7 +332,7 @@ impl PeerConnection {
     }
 
     /// Sends a request and waits for its response. There is no timeout, so the caller must set one.
-    pub async fn call<R: ApiRequest>(
+    pub async fn call<R: Request>(
         &self,
         version: i16,
         request: &R,
@@ -357,7 +357,7 @@ impl PeerConnection {
     }
 
     /// Queues a message that has no response. Fails with [`PeerError::Busy`] if the queue is full.
-    pub fn post<R: ApiRequest>(&self, version: i16, request: &R) -> Result<(), PeerError> {
+    pub fn post<R: Request>(&self, version: i16, request: &R) -> Result<(), PeerError> {
         let outgoing = Outgoing {
             frame: frame(self.correlation(), version, request),
             queued_at: Instant::now(),
@@ -408,8 +408,8 @@ impl Drop for CancelGuard<'_> {
     }
 }
 
-fn frame<R: ApiRequest>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> {
-    let header = RequestHeader { key: R::API.number(), version, correlation_id, client_id: None };
+fn frame<R: Request>(correlation_id: i32, version: i16, request: &R) -> Vec<u8> {
+    let header = RequestHeader { key: R::KEY.number(), version, correlation_id, client_id: None };
     let written = encode_request(&header, request);
     assert!(written.gaps.is_empty(), "inter-broker requests have no external record buffers");
     let mut frame = Vec::with_capacity(4 + written.bytes.len());

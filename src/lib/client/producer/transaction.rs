@@ -33,7 +33,7 @@ use crate::wire::api::k28_txn_offset_commit::{
     RequestPartition as CommitPartition, RequestTopic as CommitTopic, TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
 };
-use crate::wire::api::{ApiKey, ApiRequest};
+use crate::wire::api::{ApiKey, Request};
 use crate::wire::error::ErrorCode;
 
 #[derive(Debug)]
@@ -121,7 +121,7 @@ impl Transactions {
         let coordinator = client.coordinator_of(&transactions.coordinator_key()).await?;
         let connection = client.connection_to(coordinator, ConnectionClass::General).await?;
         let supports = |key: ApiKey, version| {
-            connection.ranges().get(&key).is_some_and(|(_, max)| version <= *max)
+            connection.api_versions().get(&key).is_some_and(|(_, max)| version <= *max)
         };
         let is_implicit = connection.feature("transaction.version") >= 2
             && supports(ApiKey::Produce, PRODUCE_EXPLICIT_MAX + 1)
@@ -510,7 +510,7 @@ impl Transactions {
 
     /// Sends a request to the transaction coordinator, with retries. During a transaction, it waits
     /// for an unreachable cluster, as records do.
-    async fn send<R: ApiRequest<Response: Send> + Sync>(
+    async fn send<R: Request<Response: Send> + Sync>(
         &self,
         max_version: i16,
         request: &R,

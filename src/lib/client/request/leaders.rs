@@ -7,7 +7,7 @@ use super::{Effect, Target};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics, backoff};
 use crate::host::{Instant, JoinSet};
 use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, TopicPartition};
-use crate::wire::api::ApiRequest;
+use crate::wire::api::Request;
 
 type PartitionResults<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
 
@@ -42,11 +42,7 @@ impl Client {
     /// `build` creates the request for one leader's items, and `parse` splits its response by
     /// partition. Returns one result for each distinct partition, in the order of `items`. An
     /// unresponsive leader delays the call, but fails only its own partitions.
-    pub(crate) async fn send_to_leaders<
-        R: ApiRequest<Response: Send> + Send + Sync,
-        P: Clone,
-        T,
-    >(
+    pub(crate) async fn send_to_leaders<R: Request<Response: Send> + Send + Sync, P: Clone, T>(
         &self,
         items: &[(TopicPartition, P)],
         effect: Effect,

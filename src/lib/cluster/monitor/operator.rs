@@ -19,7 +19,7 @@ use crate::wire::api::k66_list_transactions::ListTransactionsRequest;
 use crate::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::wire::api::k77_share_group_describe::ShareGroupDescribeRequest;
 use crate::wire::api::{
-    ApiRequest, k02_list_offsets as list, k08_offset_commit as commit, k09_offset_fetch as fetch,
+    Request, k02_list_offsets as list, k08_offset_commit as commit, k09_offset_fetch as fetch,
     k21_delete_records as delete, k90_describe_share_group_offsets as share_fetch,
     k91_alter_share_group_offsets as share_commit,
 };
@@ -375,7 +375,7 @@ impl Operator {
         OperatorError { id: self.id, reason }
     }
 
-    async fn call<R: ApiRequest>(&self, version: i16, request: &R) -> Result<R::Response> {
+    async fn call<R: Request>(&self, version: i16, request: &R) -> Result<R::Response> {
         let call = self.connection.call(version, request);
         let response = tokio::time::timeout(REQUEST_TIMEOUT, call).await;
         response.unwrap_or(Err(PeerError::TimedOut)).map_err(|error| self.error(error.to_string()))

@@ -93,7 +93,7 @@ pub mod k30020_quorum_report;
 #[doc(hidden)]
 pub mod k30030_describe_fetches;
 
-/// A request of an API in [`ApiKey`], with its response type.
+/// A request, with its response type.
 pub trait Request: Wire + Default + 'static {
     /// The API that it belongs to.
     const KEY: ApiKey;
@@ -104,79 +104,49 @@ pub trait Request: Wire + Default + 'static {
     ///
     /// This covers only features whose loss would make the broker do something else and still
     /// report success. Hints, such as a leader epoch, may be dropped silently.
-    fn beyond(&self, _version: i16) -> Option<&'static str> {
-        None
-    }
-}
-
-/// A request of any [`Api`]. Every [`Request`] implements it, so generic code should use this
-/// bound.
-pub trait ApiRequest: Wire + Default + 'static {
-    /// The API that it belongs to.
-    const API: Api;
-    /// The type of its response.
-    type Response: Wire + Default;
-
-    /// Returns a feature that the request uses and `version` cannot express. See
-    /// [`Request::beyond`].
     fn unsupported_feature(&self, _version: i16) -> Option<&'static str> {
         None
     }
 }
 
-impl<R: Request> ApiRequest for R {
-    const API: Api = R::KEY.api();
-    type Response = <R as Request>::Response;
-
-    fn unsupported_feature(&self, version: i16) -> Option<&'static str> {
-        self.beyond(version)
-    }
-}
-
 /// Declares all APIs. A row is `KEY Name module Request Response FIRST..=LAST flexible FROM;`, with
 /// the versions that Kafka 4.3 decodes. A trailing `beyond` names the module's implementation of
-/// [`Request::beyond`].
+/// [`Request::unsupported_feature`].
 ///
-/// - `inside` lists klog's inter-broker APIs. Each has a single, flexible version.
-/// - `added` is for new APIs, because [`ApiKey`] is exhaustive and cannot grow. All their versions
-///   are flexible.
+/// `inside` lists klog's inter-broker APIs. Each has a single, flexible version.
 macro_rules! apis {
     (
         $($key:literal $name:ident $module:ident $request:ident $response:ident
             $min:literal..=$max:literal flexible $flexible:tt $($beyond:ident)?;)*
         inside { $($own_key:literal $own_name:ident $own_module:ident
             $own_request:ident $own_response:ident;)* }
-        added { $($new_key:literal $new_name:ident $new_module:ident
-            $new_request:ident $new_response:ident
-            $new_min:literal..=$new_max:literal $($new_beyond:ident)?;)* }
     ) => {
         /// An API that klog can encode and decode.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         #[non_exhaustive]
-        pub enum Api { $($name = $key,)* $($own_name = $own_key,)* $($new_name = $new_key),* }
+        pub enum ApiKey { $($name = $key,)* $($own_name = $own_key),* }
 
-        impl Api {
+        impl ApiKey {
+            /// The Kafka APIs, without klog's inter-broker ones, in ascending order of key.
+            #[cfg(test)]
+            pub const ALL: &[ApiKey] = &[$(ApiKey::$name),*];
+
             /// Kafka's name of the API.
             pub fn name(self) -> &'static str {
                 match self {
-                    $(Api::$name => stringify!($name),)*
-                    $(Api::$own_name => stringify!($own_name),)*
-                    $(Api::$new_name => stringify!($new_name)),*
+                    $(ApiKey::$name => stringify!($name),)*
+                    $(ApiKey::$own_name => stringify!($own_name)),*
                 }
             }
 
             /// The first and last version that can be encoded and decoded.
             pub fn versions(self) -> (i16, i16) {
-                match self {
-                    $(Api::$name => ($min, $max),)*
-                    $(Api::$new_name => ($new_min, $new_max),)*
-                    _ => (0, 0)
-                }
+                match self { $(ApiKey::$name => ($min, $max),)* _ => (0, 0) }
             }
 
             fn flexible_from(self) -> i16 {
-                match self { $(Api::$name => apis!(@flexible $flexible),)* _ => 0 }
+                match self { $(ApiKey::$name => apis!(@flexible $flexible),)* _ => 0 }
             }
 
             /// Decodes a request body and encodes it again, without any trailing bytes.
@@ -187,12 +157,9 @@ macro_rules! apis {
                 body: Bytes,
             ) -> Result<Vec<u8>, DecodeError> {
                 match self {
-                    $(Api::$name => reencode::<$module::$request>(self, version, body),)*
-                    $(Api::$own_name => {
+                    $(ApiKey::$name => reencode::<$module::$request>(self, version, body),)*
+                    $(ApiKey::$own_name => {
                         reencode::<$own_module::$own_request>(self, version, body)
-                    },)*
-                    $(Api::$new_name => {
-                        reencode::<$new_module::$new_request>(self, version, body)
                     }),*
                 }
             }
@@ -205,59 +172,10 @@ macro_rules! apis {
                 body: Bytes,
             ) -> Result<Vec<u8>, DecodeError> {
                 match self {
-                    $(Api::$name => reencode::<$module::$response>(self, version, body),)*
-                    $(Api::$own_name => {
+                    $(ApiKey::$name => reencode::<$module::$response>(self, version, body),)*
+                    $(ApiKey::$own_name => {
                         reencode::<$own_module::$own_response>(self, version, body)
-                    },)*
-                    $(Api::$new_name => {
-                        reencode::<$new_module::$new_response>(self, version, body)
                     }),*
-                }
-            }
-        }
-
-        impl TryFrom<i16> for Api {
-            type Error = UnknownApiKey;
-            fn try_from(key: i16) -> Result<Self, UnknownApiKey> {
-                match key {
-                    $($new_key => Ok(Api::$new_name),)*
-                    _ => ApiKey::try_from(key).map(ApiKey::api),
-                }
-            }
-        }
-
-        $(impl ApiRequest for $new_module::$new_request {
-            const API: Api = Api::$new_name;
-            type Response = $new_module::$new_response;
-            $(fn unsupported_feature(&self, version: i16) -> Option<&'static str> {
-                $new_module::$new_beyond(self, version)
-            })?
-        })*
-
-        /// The APIs of klog 0.1.0. [`Api`] also has the later ones.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        #[repr(i16)]
-        pub enum ApiKey { $($name = $key,)* $($own_name = $own_key),* }
-
-        impl ApiKey {
-            /// The Kafka APIs, without klog's inter-broker ones, in ascending order of key.
-            pub const ALL: &[ApiKey] = &[$(ApiKey::$name),*];
-
-            /// Kafka's name of the API.
-            pub fn name(self) -> &'static str {
-                self.api().name()
-            }
-
-            /// The versions that can be encoded and decoded, first and last.
-            pub fn versions(self) -> (i16, i16) {
-                self.api().versions()
-            }
-
-            /// The same API as an [`Api`].
-            pub const fn api(self) -> Api {
-                match self {
-                    $(ApiKey::$name => Api::$name,)*
-                    $(ApiKey::$own_name => Api::$own_name),*
                 }
             }
         }
@@ -276,7 +194,7 @@ macro_rules! apis {
         $(impl Request for $module::$request {
             const KEY: ApiKey = ApiKey::$name;
             type Response = $module::$response;
-            $(fn beyond(&self, version: i16) -> Option<&'static str> {
+            $(fn unsupported_feature(&self, version: i16) -> Option<&'static str> {
                 $module::$beyond(self, version)
             })?
         })*
@@ -285,11 +203,17 @@ macro_rules! apis {
             type Response = $own_module::$own_response;
         })*
 
-        /// Compares the encoding of every message with that of the `kafka-protocol` crate.
+        /// Compares the encoding of every Kafka message with that of the `kafka-protocol` crate.
         #[cfg(test)]
         pub(super) fn compare_with_oracle(compared: &mut super::tests::Compared) {
-            $(apis!(@compare $name compared $module $request $response);)*
-            $(apis!(@compare $new_name compared $new_module $new_request $new_response);)*
+            $(
+                compared.message::<$module::$request, kafka_protocol::messages::$request>(
+                    ApiKey::$name, "request",
+                );
+                compared.message::<$module::$response, kafka_protocol::messages::$response>(
+                    ApiKey::$name, "response",
+                );
+            )*
         }
 
         /// Calls `each` with an encoded sample of every message in every version.
@@ -298,43 +222,16 @@ macro_rules! apis {
             dice: &mut super::sample::Dice,
             each: &mut super::tests::EachSample<'_>,
         ) {
+            use super::tests::samples;
             $(
-                super::tests::samples::<$module::$request>(Api::$name, "request", dice, each);
-                super::tests::samples::<$module::$response>(Api::$name, "response", dice, each);
+                samples::<$module::$request>(ApiKey::$name, "request", dice, each);
+                samples::<$module::$response>(ApiKey::$name, "response", dice, each);
             )*
             $(
-                super::tests::samples::<$new_module::$new_request>(
-                    Api::$new_name, "request", dice, each,
-                );
-                super::tests::samples::<$new_module::$new_response>(
-                    Api::$new_name, "response", dice, each,
-                );
-            )*
-            $(
-                super::tests::samples::<$own_module::$own_request>(
-                    Api::$own_name, "request", dice, each,
-                );
-                super::tests::samples::<$own_module::$own_response>(
-                    Api::$own_name, "response", dice, each,
-                );
+                samples::<$own_module::$own_request>(ApiKey::$own_name, "request", dice, each);
+                samples::<$own_module::$own_response>(ApiKey::$own_name, "response", dice, each);
             )*
         }
-    };
-    (@compare ShareState $($not_in_kafka:ident)*) => {};
-    (@compare BrokerReport $($not_in_kafka:ident)*) => {};
-    (@compare LoadFaults $($not_in_kafka:ident)*) => {};
-    (@compare Trace $($not_in_kafka:ident)*) => {};
-    (@compare MaintainLogs $($not_in_kafka:ident)*) => {};
-    (@compare QuorumReport $($not_in_kafka:ident)*) => {};
-    (@compare DescribeLogs $($not_in_kafka:ident)*) => {};
-    (@compare DescribeFetches $($not_in_kafka:ident)*) => {};
-    (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
-        $compared.message::<$module::$request, kafka_protocol::messages::$request>(
-            Api::$name, "request",
-        );
-        $compared.message::<$module::$response, kafka_protocol::messages::$response>(
-            Api::$name, "response",
-        );
     };
     (@flexible never) => { i16::MAX };
     (@flexible $from:literal) => { $from };
@@ -396,31 +293,28 @@ apis! {
     69 ConsumerGroupDescribe k69_consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse 0..=1 flexible 0;
     74 ListConfigResources k74_list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse 0..=1 flexible 0;
     75 DescribeTopicPartitions k75_describe_topic_partitions DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse 0..=0 flexible 0;
+    76 ShareGroupHeartbeat k76_share_group_heartbeat ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse 1..=1 flexible 0;
+    77 ShareGroupDescribe k77_share_group_describe ShareGroupDescribeRequest ShareGroupDescribeResponse 1..=1 flexible 0;
+    78 ShareFetch k78_share_fetch ShareFetchRequest ShareFetchResponse 1..=2 flexible 0 beyond;
+    79 ShareAcknowledge k79_share_acknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse 1..=2 flexible 0 beyond;
     80 AddRaftVoter k80_add_raft_voter AddRaftVoterRequest AddRaftVoterResponse 0..=1 flexible 0;
     81 RemoveRaftVoter k81_remove_raft_voter RemoveRaftVoterRequest RemoveRaftVoterResponse 0..=0 flexible 0;
+    90 DescribeShareGroupOffsets k90_describe_share_group_offsets DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse 0..=1 flexible 0;
+    91 AlterShareGroupOffsets k91_alter_share_group_offsets AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse 0..=0 flexible 0;
+    92 DeleteShareGroupOffsets k92_delete_share_group_offsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse 0..=0 flexible 0;
     inside {
         30000 Raft k30000_raft RaftRequest RaftResponse;
         30001 Control k30001_control ControlRequest ControlResponse;
         30002 Forward k30002_forward ForwardRequest ForwardResponse;
         30003 Faults k30003_faults FaultsRequest FaultsResponse;
-    }
-    added {
-        76 ShareGroupHeartbeat k76_share_group_heartbeat ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse 1..=1;
-        77 ShareGroupDescribe k77_share_group_describe ShareGroupDescribeRequest ShareGroupDescribeResponse 1..=1;
-        78 ShareFetch k78_share_fetch ShareFetchRequest ShareFetchResponse 1..=2 beyond;
-        79 ShareAcknowledge k79_share_acknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse 1..=2 beyond;
-        90 DescribeShareGroupOffsets k90_describe_share_group_offsets DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse 0..=1;
-        91 AlterShareGroupOffsets k91_alter_share_group_offsets AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse 0..=0;
-        92 DeleteShareGroupOffsets k92_delete_share_group_offsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse 0..=0;
-        30004 ShareState k30004_share_state ShareStateRequest ShareStateResponse 0..=0;
-        30006 BrokerReport k30006_broker_report BrokerReportRequest BrokerReportResponse 0..=0;
-        30007 LoadFaults k30007_load_faults LoadFaultsRequest LoadFaultsResponse 0..=0;
-        30008 Trace k30008_trace TraceRequest TraceResponse 0..=0;
-        30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse 0..=0;
-        30020 QuorumReport k30020_quorum_report QuorumReportRequest QuorumReportResponse 0..=0;
-        30012 DescribeLogs k30012_describe_logs DescribeLogsRequest DescribeLogsResponse 0..=0;
-        30030 DescribeFetches k30030_describe_fetches
-            DescribeFetchesRequest DescribeFetchesResponse 0..=0;
+        30004 ShareState k30004_share_state ShareStateRequest ShareStateResponse;
+        30006 BrokerReport k30006_broker_report BrokerReportRequest BrokerReportResponse;
+        30007 LoadFaults k30007_load_faults LoadFaultsRequest LoadFaultsResponse;
+        30008 Trace k30008_trace TraceRequest TraceResponse;
+        30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse;
+        30012 DescribeLogs k30012_describe_logs DescribeLogsRequest DescribeLogsResponse;
+        30020 QuorumReport k30020_quorum_report QuorumReportRequest QuorumReportResponse;
+        30030 DescribeFetches k30030_describe_fetches DescribeFetchesRequest DescribeFetchesResponse;
     }
 }
 
@@ -437,33 +331,10 @@ impl ApiKey {
 
     /// Returns the [`Version`] with this number and its encoding.
     pub fn version(self, number: i16) -> Version {
-        self.api().version(number)
-    }
-
-    /// Like [`ApiKey::version`], but fails if the version is not supported.
-    pub fn checked_version(self, number: i16) -> Result<Version, DecodeError> {
-        self.api().checked_version(number)
-    }
-}
-
-impl From<ApiKey> for Api {
-    fn from(key: ApiKey) -> Api {
-        key.api()
-    }
-}
-
-impl Api {
-    /// The number on the wire.
-    pub fn number(self) -> i16 {
-        self as i16
-    }
-
-    /// Returns the [`Version`] with this number and its encoding.
-    pub fn version(self, number: i16) -> Version {
         Version { number, flexible: number >= self.flexible_from() }
     }
 
-    /// Like [`Api::version`], but fails if the version is not supported.
+    /// Like [`ApiKey::version`], but fails if the version is not supported.
     pub fn checked_version(self, number: i16) -> Result<Version, DecodeError> {
         let (min, max) = self.versions();
         if number < min || number > max {
@@ -473,19 +344,7 @@ impl Api {
     }
 }
 
-/// [`Api::reencode_request`] for an [`ApiKey`].
-#[inline] // compiled only in the tests that call it
-pub fn reencode_request(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
-    api.api().reencode_request(version, body)
-}
-
-/// [`Api::reencode_response`] for an [`ApiKey`].
-#[inline] // compiled only in the tests that call it
-pub fn reencode_response(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
-    api.api().reencode_response(version, body)
-}
-
-fn reencode<T: Wire>(api: Api, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+fn reencode<T: Wire>(api: ApiKey, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
     let v = api.checked_version(version)?;
     let mut out = Writer::default();
     T::get(v, &mut Reader::new(body))?.put(v, &mut out);

@@ -3,7 +3,7 @@
 
 use klog::cluster::FaultSpec;
 use klog::types::Uuid;
-use klog::wire::api::{self, Api, ApiRequest};
+use klog::wire::api::{self, ApiKey, Request};
 use klog::wire::codec::{Reader, Wire, Writer};
 use klog::wire::error::ErrorCode;
 use klog::wire::header::RequestHeader;
@@ -15,7 +15,7 @@ use crate::support::raw::RawConnection;
 const NAME: &str = "orders";
 
 struct Row {
-    api: Api,
+    api: ApiKey,
     /// Encodes a request for the topic with this id.
     request: fn(i16, Uuid, &mut Writer),
     /// Decodes a response and returns the field that should have the error.
@@ -26,15 +26,15 @@ struct Row {
 macro_rules! rows {
     (|$r:ident, $v:ident, $id:ident| $($module:ident::$name:ident $fill:block => $error:expr;)*) => {
         &[$(Row {
-            api: <api::$module::$name as ApiRequest>::API,
+            api: <api::$module::$name as Request>::KEY,
             request: |$v, $id, out| {
                 let mut $r = api::$module::$name::default();
                 $fill
-                $r.put(<api::$module::$name as ApiRequest>::API.version($v), out);
+                $r.put(<api::$module::$name as Request>::KEY.version($v), out);
             },
             error: |$v, input| {
-                let version = <api::$module::$name as ApiRequest>::API.version($v);
-                let $r = <api::$module::$name as ApiRequest>::Response::get(version, input).unwrap();
+                let version = <api::$module::$name as Request>::KEY.version($v);
+                let $r = <api::$module::$name as Request>::Response::get(version, input).unwrap();
                 $error
             },
         }),*]
@@ -253,10 +253,10 @@ fn every_version_of_every_api_reports_an_injected_error() {
         for row in INNERMOST {
             // These requests name one kind of resource at a time.
             let names_other_kind = match row.api {
-                Api::FindCoordinator => filter.txn_id.is_some(),
-                Api::DescribeConfigs | Api::AlterConfigs | Api::IncrementalAlterConfigs => {
-                    filter.group.is_some()
-                }
+                ApiKey::FindCoordinator => filter.txn_id.is_some(),
+                ApiKey::DescribeConfigs
+                | ApiKey::AlterConfigs
+                | ApiKey::IncrementalAlterConfigs => filter.group.is_some(),
                 _ => false,
             };
             let spec = FaultSpec { api: Some(row.api.name().to_owned()), ..filter.clone() };
@@ -273,9 +273,9 @@ fn errors_of_a_session_or_coordinator_are_at_the_top_level() {
     let mut checker = Checker::new();
     for expected in OUTERMOST {
         let code = match expected.api {
-            Api::Fetch => ErrorCode::InvalidFetchSessionEpoch,
-            Api::Metadata => ErrorCode::RebootstrapRequired,
-            Api::ShareFetch | Api::ShareAcknowledge => ErrorCode::ShareSessionLimitReached,
+            ApiKey::Fetch => ErrorCode::InvalidFetchSessionEpoch,
+            ApiKey::Metadata => ErrorCode::RebootstrapRequired,
+            ApiKey::ShareFetch | ApiKey::ShareAcknowledge => ErrorCode::ShareSessionLimitReached,
             _ => ErrorCode::CoordinatorLoadInProgress,
         };
         checker

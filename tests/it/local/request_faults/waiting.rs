@@ -1,6 +1,6 @@
 //! Faults that are added while a fetch is waiting.
 
-use klog::wire::api::ApiRequest;
+use klog::wire::api::Request;
 use klog::wire::api::k01_fetch::{FetchRequest, FetchResponse};
 use klog::wire::api::k78_share_fetch::ShareFetchRequest;
 use klog::wire::error::ErrorCode;
@@ -10,14 +10,9 @@ use crate::support::raw::RawConnection;
 use crate::support::{TEST_TIMEOUT, until};
 
 /// Sends a request, and returns once the node has matched it against the existing faults.
-fn begin<R: ApiRequest>(
-    fixture: &Fixture,
-    connection: &mut RawConnection,
-    version: i16,
-    request: &R,
-) {
+fn begin<R: Request>(fixture: &Fixture, connection: &mut RawConnection, version: i16, request: &R) {
     fixture.sandbox.cluster("fault clear").assert_success();
-    fixture.add(&format!("--api {} --delay 1ms --times 1", R::API.name()));
+    fixture.add(&format!("--api {} --delay 1ms --times 1", R::KEY.name()));
     connection.send(version, request).unwrap();
     until("the fetch has arrived", TEST_TIMEOUT, || (fixture.hits() == [1]).then_some(()));
 }

@@ -173,7 +173,7 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
 /// of the output.
 fn describe_broker(session: &Session, broker: &BrokerInfo, is_controller: bool) -> BrokerRow {
     let admin = session.client.admin();
-    let ranges = session.block_on(admin.supported_apis(broker.id));
+    let ranges = session.block_on(admin.api_versions(broker.id));
     let features = session.block_on(admin.features(broker.id));
 
     let error = ranges

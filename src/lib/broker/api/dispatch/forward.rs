@@ -26,7 +26,7 @@ use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k30002_forward::{
     ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER,
 };
-use crate::wire::api::{self, Api, ApiRequest as _};
+use crate::wire::api::{self, ApiKey, Request as _};
 use crate::wire::codec::Wire as _;
 use crate::wire::header::decode_response;
 
@@ -40,14 +40,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 macro_rules! forwarded {
     ($($module:ident::$request:ident,)*) => {
         /// Whether only the controller can handle this API.
-        pub fn is_forwarded(key: Api) -> bool {
-            [$(api::$module::$request::API),*].contains(&key)
+        pub fn is_forwarded(key: ApiKey) -> bool {
+            [$(api::$module::$request::KEY),*].contains(&key)
         }
 
         /// Decodes a response to find its first error, for the request log.
         fn first_error_code(responder: Responder, encoded: &ResponseBuffer) -> Option<i16> {
             let frame = Bytes::copy_from_slice(encoded.writer.bytes.get(4..)?);
-            $(if responder.api == api::$module::$request::API {
+            $(if responder.api == api::$module::$request::KEY {
                 let decoded = decode_response::<api::$module::$request>(responder.version, frame);
                 return decoded.ok()?.1.first_error_code();
             })*

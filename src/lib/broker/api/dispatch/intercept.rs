@@ -23,7 +23,7 @@ use crate::fault::{
 use crate::host::Instant;
 use crate::share::SessionKey;
 use crate::types::Uuid;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::api::k30008_trace::TracedRequest;
 use crate::wire::codec::{Reader, Wire as _};
 use crate::wire::error::ErrorCode;
@@ -166,7 +166,7 @@ impl Interception {
         match action {
             Action::Error(code) => {
                 let is_after_write =
-                    stored.fault.is_after_write && self.responder.api == Api::Produce;
+                    stored.fault.is_after_write && self.responder.api == ApiKey::Produce;
                 let errors =
                     if is_after_write { &mut self.errors_after_write } else { &mut self.errors };
                 errors.0.extend(targets.into_iter().map(|target| (target, code)));
@@ -342,10 +342,10 @@ impl Interception {
     /// be empty.
     fn is_routine(&self, filter: &Filter) -> bool {
         let is_routine = match self.responder.api {
-            Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::ShareGroupHeartbeat => {
+            ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat => {
                 filter.api.is_none()
             }
-            Api::Fetch | Api::ShareFetch => !self.has_records,
+            ApiKey::Fetch | ApiKey::ShareFetch => !self.has_records,
             _ => false,
         };
         is_routine && self.fired.is_empty() && self.result.is_none_or(|code| !code.is_error())
@@ -424,12 +424,12 @@ impl NodeView for Context {
 }
 
 /// Checks the fields of a filter that need no decoding of the request's body.
-fn matches_header(filter: &Filter, cx: &Context, api: Api) -> bool {
+fn matches_header(filter: &Filter, cx: &Context, api: ApiKey) -> bool {
     let is_exempt = cx.inside || *cx.client_id == *LAUNCHER_CLIENT_ID;
     !is_exempt && filter.matches_header(cx.node.id().get(), api, &cx.client_id)
 }
 
-fn may_fire(stored: &StoredFault, cx: &Context, api: Api) -> bool {
+fn may_fire(stored: &StoredFault, cx: &Context, api: ApiKey) -> bool {
     matches_header(&stored.fault.filter, cx, api)
         && stored.fault.action.applies_to(api)
         && stored.is_active()

@@ -13,7 +13,7 @@ use crate::broker::state::peers::{ConnectionNumber, RequestOrder};
 use crate::broker::telemetry::incidents::Incident;
 use crate::fault::FaultSpec;
 use crate::raft::Message;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::api::k30000_raft::RaftRequest;
 use crate::wire::api::k30003_faults::FaultsResponse;
 use crate::wire::api::k30007_load_faults::LoadFaultsResponse;
@@ -25,21 +25,21 @@ use crate::wire::codec::{Reader, Wire};
 use super::forward;
 
 /// Returns whether `api` is one of klog's inter-broker APIs.
-pub fn serves(api: Api) -> bool {
+pub fn serves(api: ApiKey) -> bool {
     matches!(
         api,
-        Api::Raft
-            | Api::Control
-            | Api::Forward
-            | Api::Faults
-            | Api::ShareState
-            | Api::BrokerReport
-            | Api::LoadFaults
-            | Api::Trace
-            | Api::MaintainLogs
-            | Api::DescribeLogs
-            | Api::DescribeFetches
-            | Api::QuorumReport
+        ApiKey::Raft
+            | ApiKey::Control
+            | ApiKey::Forward
+            | ApiKey::Faults
+            | ApiKey::ShareState
+            | ApiKey::BrokerReport
+            | ApiKey::LoadFaults
+            | ApiKey::Trace
+            | ApiKey::MaintainLogs
+            | ApiKey::DescribeLogs
+            | ApiKey::DescribeFetches
+            | ApiKey::QuorumReport
     )
 }
 
@@ -52,29 +52,29 @@ pub fn begin(
     connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     match responder.api {
-        Api::Faults => {
+        ApiKey::Faults => {
             cx.node.peers.faults().set(&responder.decode(cx, body)?);
             // The launcher sends this request when it resumes or heals the node.
             cx.node.interceptor.load();
             Ok(responder.send_unthrottled(cx, &FaultsResponse {}, &[], out))
         }
-        Api::LoadFaults => {
+        ApiKey::LoadFaults => {
             let loaded = cx.node.interceptor.load();
             let ids = loaded.into_iter().map(u64::cast_signed).collect();
             Ok(responder.send_unthrottled(cx, &LoadFaultsResponse { ids }, &[], out))
         }
-        Api::Trace => poll_trace(cx, responder, responder.decode(cx, body)?, connection),
-        Api::DescribeFetches => {
+        ApiKey::Trace => poll_trace(cx, responder, responder.decode(cx, body)?, connection),
+        ApiKey::DescribeFetches => {
             let DescribeFetchesRequest { group } = responder.decode(cx, body)?;
             let history = cx.node.fetch_history.as_ref().ok_or(Close)?;
             let response = history.describe(&group, &cx.node.image());
             Ok(responder.send_unthrottled(cx, &response, &[], out))
         }
-        Api::Raft => {
+        ApiKey::Raft => {
             receive(cx, responder.decode(cx, body)?)?;
             Ok(Reply::Done)
         }
-        Api::Control => {
+        ApiKey::Control => {
             let peer = cx.peer.ok_or(Close)?;
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
@@ -84,7 +84,7 @@ pub fn begin(
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::Forward => {
+        ApiKey::Forward => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
@@ -92,7 +92,7 @@ pub fn begin(
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::ShareState => {
+        ApiKey::ShareState => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
@@ -100,7 +100,7 @@ pub fn begin(
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::BrokerReport => {
+        ApiKey::BrokerReport => {
             let peer = cx.peer.ok_or(Close)?;
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
@@ -109,7 +109,7 @@ pub fn begin(
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::DescribeLogs => {
+        ApiKey::DescribeLogs => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
@@ -117,7 +117,7 @@ pub fn begin(
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::MaintainLogs => {
+        ApiKey::MaintainLogs => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
@@ -125,7 +125,7 @@ pub fn begin(
                 Ok(encode(&cx, responder, &response))
             })))
         }
-        Api::QuorumReport => {
+        ApiKey::QuorumReport => {
             let QuorumReportRequest {} = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
@@ -164,7 +164,12 @@ fn poll_trace(
 
 /// Makes a node's request that has not started yet close its connection instead, if the node has
 /// replaced that connection.
-pub fn in_order(cx: &Arc<Context>, api: Api, connection: ConnectionNumber, reply: Reply) -> Reply {
+pub fn in_order(
+    cx: &Arc<Context>,
+    api: ApiKey,
+    connection: ConnectionNumber,
+    reply: Reply,
+) -> Reply {
     if !RequestOrder::applies_to(api) {
         return reply;
     }

@@ -9,7 +9,7 @@ use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::to_wire;
 use crate::share::{PartitionId, ShareError};
 use crate::types::{BrokerId, PartitionIndex};
-use crate::wire::api::ApiRequest;
+use crate::wire::api::Request;
 use crate::wire::api::k02_list_offsets::{ListOffsetsRequest, RequestPartition, RequestTopic};
 use crate::wire::api::k30004_share_state::{
     PartitionState, ShareStateRequest, ShareStateResponse, StateOperation, StateResult,
@@ -138,7 +138,7 @@ impl ShareService {
         }
     }
 
-    pub(super) async fn call<R: ApiRequest>(
+    pub(super) async fn call<R: Request>(
         &self,
         to: BrokerId,
         version: i16,

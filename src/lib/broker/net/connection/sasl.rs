@@ -26,7 +26,7 @@ use crate::broker::telemetry::notices::CloseReason;
 use crate::client::LoginMechanism;
 use crate::host;
 use crate::types::limits;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
 use crate::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use crate::wire::codec::{Reader, Wire};
@@ -145,7 +145,7 @@ enum Stage {
 struct SaslRequest {
     /// The connection's context, with the request's client id.
     cx: Arc<Context>,
-    api: Api,
+    api: ApiKey,
     header: RequestHeader,
     body: Reader,
     bytes_len: usize,
@@ -158,14 +158,14 @@ impl SaslRequest {
     fn read(cx: &Context, frame: &Bytes) -> Result<SaslRequest, Close> {
         let mut body = Reader::of_client(frame.clone());
         let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-        let api = Api::try_from(header.key).map_err(|_| Close)?;
+        let api = ApiKey::try_from(header.key).map_err(|_| Close)?;
         let cx = Arc::new(Context {
             client_id: header.client_id.as_deref().unwrap_or_default().into(),
             ..Context::clone(cx)
         });
         let bytes_len = frame.len();
         let interception = match api {
-            Api::SaslHandshake | Api::SaslAuthenticate => {
+            ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => {
                 Interception::of(&cx, Responder::unrecorded(api, &header, bytes_len), &body)
             }
             _ => None,
@@ -232,19 +232,19 @@ impl SaslExchange<'_> {
         }
 
         match (request.api, selection) {
-            (Api::ApiVersions, selection) => {
+            (ApiKey::ApiVersions, selection) => {
                 self.selection = selection;
                 self.handle_api_versions(frame).await?;
                 Ok(None)
             }
             (
-                Api::SaslHandshake,
+                ApiKey::SaslHandshake,
                 None | Some(Selection { stage: Stage::Password(_) | Stage::Token, .. }),
             ) => {
                 self.handle_handshake(request).await?;
                 Ok(None)
             }
-            (Api::SaslAuthenticate, Some(selection)) => {
+            (ApiKey::SaslAuthenticate, Some(selection)) => {
                 self.handle_authenticate(selection, request).await
             }
             // As in Kafka, any other request closes the connection without a response.

@@ -17,7 +17,7 @@ use crate::controller::ClusterImage;
 use crate::group::Groups;
 use crate::log::{Log, RepairStage};
 use crate::types::TopicPartition;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 
 /// Renders all metrics of a node.
 pub fn page(node: &Arc<Node>) -> String {
@@ -431,7 +431,7 @@ fn requests(metrics: &RequestMetrics, page: &mut Page) {
             continue;
         }
 
-        let Ok(api) = Api::try_from(key) else { continue };
+        let Ok(api) = ApiKey::try_from(key) else { continue };
         let labels = format!("request=\"{}\"", api.name());
         let mut upto = 0;
         for (end_us, count) in BUCKETS_US.iter().zip(&counts) {

@@ -36,7 +36,7 @@ use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
-use crate::wire::api::{Api, ApiRequest, Request};
+use crate::wire::api::{ApiKey, Request};
 
 /// The connect timeout for a request to a node that may be down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -118,7 +118,7 @@ struct Link {
 }
 
 /// The peer, the connection class, and the API if the connection is dedicated to one.
-type LinkKey = (BrokerId, PeerConnectionClass, Option<Api>);
+type LinkKey = (BrokerId, PeerConnectionClass, Option<ApiKey>);
 
 impl Peers {
     /// Creates an empty peer set. `secret` is `None` for a standalone node. `incarnation`
@@ -311,6 +311,9 @@ impl Peers {
     /// Fails with [`PeerError::TimedOut`] if the connection makes no progress, which a slow link
     /// still does. A caller may give up sooner. In both cases the next request gets a new
     /// connection.
+    ///
+    /// A node closes the connection if it does not know the API, so an API that klog 0.1.0 lacks
+    /// must use [`Peers::call_dedicated`].
     pub async fn call<R: Request>(
         &self,
         to: BrokerId,
@@ -323,18 +326,18 @@ impl Peers {
 
     /// Like [`Peers::call`], on a connection that only this API uses. An older node closes it if it
     /// does not know the API, and no other request is affected.
-    pub(crate) async fn call_dedicated<R: ApiRequest>(
+    pub(crate) async fn call_dedicated<R: Request>(
         &self,
         to: BrokerId,
         version: i16,
         request: &R,
     ) -> Result<R::Response, PeerError> {
-        self.call_on((to, PeerConnectionClass::Forward, Some(R::API)), version, request).await
+        self.call_on((to, PeerConnectionClass::Forward, Some(R::KEY)), version, request).await
     }
 
     /// Like [`Peers::call`], for a replica's request that the peer does not delay. It waits neither
     /// behind a delayed fetch, nor behind requests to a slow controller on the same node.
-    pub(crate) async fn call_replica<R: ApiRequest>(
+    pub(crate) async fn call_replica<R: Request>(
         &self,
         to: BrokerId,
         version: i16,
@@ -344,10 +347,10 @@ impl Peers {
         if PlantedBug::ExtraFetchAfterIsrChange.is_planted() {
             return self.call_on((to, PeerConnectionClass::Control, None), version, request).await;
         }
-        self.call_on((to, PeerConnectionClass::Control, Some(R::API)), version, request).await
+        self.call_on((to, PeerConnectionClass::Control, Some(R::KEY)), version, request).await
     }
 
-    async fn call_on<R: ApiRequest>(
+    async fn call_on<R: Request>(
         &self,
         key: LinkKey,
         version: i16,

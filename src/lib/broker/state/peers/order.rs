@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::types::BrokerId;
-use crate::wire::api::Api;
+use crate::wire::api::ApiKey;
 
 /// The position of an inter-broker connection in the order in which the listener accepted them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,14 +26,14 @@ type Newest = tokio::sync::Mutex<ConnectionNumber>;
 /// Fences the connections that peers have replaced.
 #[derive(Default)]
 pub struct RequestOrder {
-    newest: Mutex<BTreeMap<(BrokerId, Api), Arc<Newest>>>,
+    newest: Mutex<BTreeMap<(BrokerId, ApiKey), Arc<Newest>>>,
 }
 
 impl RequestOrder {
     /// Returns whether a late request of this API could do harm. Others carry an epoch or a
     /// sequence, or only read.
-    pub fn applies_to(api: Api) -> bool {
-        matches!(api, Api::WriteTxnMarkers | Api::Forward)
+    pub fn applies_to(api: ApiKey) -> bool {
+        matches!(api, ApiKey::WriteTxnMarkers | ApiKey::Forward)
     }
 
     /// Runs a request, or returns `None` if a newer connection of the peer has carried one of the
@@ -44,7 +44,7 @@ impl RequestOrder {
     pub async fn run<T>(
         &self,
         peer: BrokerId,
-        api: Api,
+        api: ApiKey,
         connection: ConnectionNumber,
         request: impl Future<Output = T>,
     ) -> Option<T> {
@@ -72,10 +72,11 @@ mod tests {
         let order = RequestOrder::default();
         let [peer, other] = [1, 2].map(|id| BrokerId::new(id).expect("not negative"));
         let markers = |peer, number| {
-            order.run(peer, Api::WriteTxnMarkers, ConnectionNumber(number), async {})
+            order.run(peer, ApiKey::WriteTxnMarkers, ConnectionNumber(number), async {})
         };
         let (finish, finished) = oneshot::channel();
-        let mut first = pin!(order.run(peer, Api::WriteTxnMarkers, ConnectionNumber(1), finished));
+        let mut first =
+            pin!(order.run(peer, ApiKey::WriteTxnMarkers, ConnectionNumber(1), finished));
         let mut retry = pin!(markers(peer, 2));
         assert!(first.as_mut().now_or_never().is_none());
         assert!(retry.as_mut().now_or_never().is_none(), "the retry overtook the running request");
@@ -84,6 +85,6 @@ mod tests {
         assert!(retry.await.is_some());
         assert!(markers(peer, 1).await.is_none());
         assert!(markers(other, 1).await.is_some());
-        assert!(order.run(peer, Api::Forward, ConnectionNumber(1), async {}).await.is_some());
+        assert!(order.run(peer, ApiKey::Forward, ConnectionNumber(1), async {}).await.is_some());
     }
 }

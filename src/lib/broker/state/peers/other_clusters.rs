@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use crate::client::peer::{HandshakeConfig, PeerConnectionClass, PeerError, connect_to};
 use crate::types::{BrokerId, Uuid};
-use crate::wire::api::ApiRequest;
+use crate::wire::api::Request;
 
 use super::security::Destination;
 use super::{IncomingPeer, Peers};
@@ -31,7 +31,7 @@ impl Peers {
 
     /// Sends one request on a connection of its own, which does not compare cluster ids. Returns
     /// the peer's cluster id and the response.
-    pub(crate) async fn call_any_cluster<R: ApiRequest>(
+    pub(crate) async fn call_any_cluster<R: Request>(
         &self,
         to: BrokerId,
         address: &str,

@@ -12,7 +12,7 @@ use crate::host::net::TcpStream;
 use crate::host::simulated::Machine;
 use crate::sim::servers::plan::{CLIENT_PORT, id_of};
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
-use crate::wire::api::{ApiRequest, k00_produce as k00, k01_fetch as k01, k02_list_offsets as k02};
+use crate::wire::api::{Request, k00_produce as k00, k01_fetch as k01, k02_list_offsets as k02};
 use crate::wire::codec::{Records, Wire as _};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
@@ -41,12 +41,12 @@ impl RawClient {
         Ok(RawClient(PeerConnection::over(stream, id_of(node), FaultGate::open())))
     }
 
-    pub async fn call<R: ApiRequest>(&self, version: i16, request: &R) -> R::Response {
+    pub async fn call<R: Request>(&self, version: i16, request: &R) -> R::Response {
         self.try_call(version, request).await.expect("the connection stays open")
     }
 
     /// Fails if the node closes the connection.
-    pub async fn try_call<R: ApiRequest>(
+    pub async fn try_call<R: Request>(
         &self,
         version: i16,
         request: &R,
@@ -55,8 +55,8 @@ impl RawClient {
     }
 
     /// Repeats a request until its response has no error.
-    pub async fn call_until_ok<R: ApiRequest>(&self, version: i16, request: &R) -> R::Response {
-        let mut attempts = Attempts::new(R::API.name(), PATIENCE);
+    pub async fn call_until_ok<R: Request>(&self, version: i16, request: &R) -> R::Response {
+        let mut attempts = Attempts::new(R::KEY.name(), PATIENCE);
         loop {
             let response = self.call(version, request).await;
             if response.first_error_code().is_none() {

@@ -18,7 +18,7 @@ use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic};
 use crate::wire::api::k33_alter_configs::{self, AlterConfigsRequest};
 use crate::wire::api::k37_create_partitions::CreatePartitionsRequest;
 use crate::wire::api::k44_incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
-use crate::wire::api::{Api, ApiRequest};
+use crate::wire::api::{ApiKey, Request};
 use crate::wire::codec::Reader;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
@@ -39,39 +39,39 @@ pub fn split_by_permission(
     let on_cluster = |operation| cx.has_right(operation, AclResource::Cluster);
     match responder.api {
         // Config values are checked even if the client has every permission.
-        Api::AlterConfigs => split(
+        ApiKey::AlterConfigs => split(
             frame,
             |r: &mut AlterConfigsRequest| &mut r.resources,
             |resource| may_replace_configs(cx, resource),
         ),
-        Api::IncrementalAlterConfigs => split(
+        ApiKey::IncrementalAlterConfigs => split(
             frame,
             |r: &mut IncrementalAlterConfigsRequest| &mut r.resources,
             |resource| may_alter_configs(cx, resource),
         ),
         _ if cx.inside || cx.node.authorizer.is_none() => all(true),
-        Api::CreateTopics if on_cluster(Create) => all(true),
-        Api::CreateTopics => split(
+        ApiKey::CreateTopics if on_cluster(Create) => all(true),
+        ApiKey::CreateTopics => split(
             frame,
             |r: &mut CreateTopicsRequest| &mut r.topics,
             |topic| cx.has_right(Create, AclResource::Topic(&topic.name)),
         ),
-        Api::DeleteTopics if on_cluster(Delete) => all(true),
-        Api::DeleteTopics if responder.version < 6 => split(
+        ApiKey::DeleteTopics if on_cluster(Delete) => all(true),
+        ApiKey::DeleteTopics if responder.version < 6 => split(
             frame,
             |r: &mut DeleteTopicsRequest| &mut r.topic_names,
             |name: &String| may_delete_by_name(cx, name),
         ),
-        Api::DeleteTopics => {
+        ApiKey::DeleteTopics => {
             split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, |topic| may_delete(cx, topic))
         }
-        Api::CreatePartitions => split(
+        ApiKey::CreatePartitions => split(
             frame,
             |r: &mut CreatePartitionsRequest| &mut r.topics,
             |topic| cx.has_right(Alter, AclResource::Topic(&topic.name)),
         ),
-        Api::AlterClientQuotas => all(on_cluster(AlterConfigs)),
-        Api::ListPartitionReassignments | Api::DescribeQuorum => all(on_cluster(Describe)),
+        ApiKey::AlterClientQuotas => all(on_cluster(AlterConfigs)),
+        ApiKey::ListPartitionReassignments | ApiKey::DescribeQuorum => all(on_cluster(Describe)),
         _ => all(on_cluster(Alter)),
     }
 }
@@ -120,14 +120,14 @@ fn unsplit(frame: &Bytes, is_allowed: bool) -> AuthorizedParts {
     }
 }
 
-fn split<R: ApiRequest, T>(
+fn split<R: Request, T>(
     frame: &Bytes,
     items: fn(&mut R) -> &mut Vec<T>,
     is_allowed: impl Fn(&T) -> bool,
 ) -> Result<AuthorizedParts, Close> {
     let mut body = Reader::of_client(frame.clone());
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
-    let mut request = R::get(R::API.version(header.version), &mut body).map_err(|_| Close)?;
+    let mut request = R::get(R::KEY.version(header.version), &mut body).map_err(|_| Close)?;
     let (allowed, denied): (Vec<T>, Vec<T>) = items(&mut request).drain(..).partition(is_allowed);
     if denied.is_empty() {
         return Ok(unsplit(frame, true));
@@ -151,7 +151,7 @@ pub fn merge(
 ) -> Result<ResponseBuffer, Close> {
     let version = responder.version;
     match responder.api {
-        Api::CreateTopics if cx.node.authorizer.is_some() => {
+        ApiKey::CreateTopics if cx.node.authorizer.is_some() => {
             combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
                 let hidden = all.topics.iter_mut().filter(|topic| {
                     topic.error_code == 0
@@ -164,18 +164,22 @@ pub fn merge(
             })
         }
         _ if denied.is_none() => Ok(allowed),
-        Api::DeleteTopics => combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| {
-            all.responses.extend(r.responses)
-        }),
-        Api::CreatePartitions => {
+        ApiKey::DeleteTopics => {
+            combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| {
+                all.responses.extend(r.responses)
+            })
+        }
+        ApiKey::CreatePartitions => {
             combine::<CreatePartitionsRequest>(version, allowed, denied, |all, r| {
                 all.results.extend(r.results)
             })
         }
-        Api::AlterConfigs => combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| {
-            all.responses.extend(r.responses)
-        }),
-        Api::IncrementalAlterConfigs => {
+        ApiKey::AlterConfigs => {
+            combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| {
+                all.responses.extend(r.responses)
+            })
+        }
+        ApiKey::IncrementalAlterConfigs => {
             combine::<IncrementalAlterConfigsRequest>(version, allowed, denied, |all, r| {
                 all.responses.extend(r.responses)
             })
@@ -185,7 +189,7 @@ pub fn merge(
     }
 }
 
-fn combine<R: ApiRequest>(
+fn combine<R: Request>(
     version: i16,
     allowed: ResponseBuffer,
     denied: Option<ResponseBuffer>,
@@ -198,6 +202,6 @@ fn combine<R: ApiRequest>(
     };
     let (correlation_id, mut response) = decode(allowed)?;
     extend(&mut response, denied.map(decode).transpose()?.unwrap_or_default().1);
-    out.put(R::API, version, correlation_id, &response, &[]);
+    out.put(R::KEY, version, correlation_id, &response, &[]);
     Ok(out)
 }
