@@ -23,14 +23,14 @@ const RELEASED: &str = "released";
 
 /// The role in the metadata quorum that an operator has chosen for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum QuorumRole {
+pub enum QuorumRole {
     Voter,
     Observer,
 }
 
 /// A DeleteRecords request that not every replica has confirmed. Later trims compare as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Trim {
+pub struct Trim {
     /// The epoch of the leader that deleted the records.
     pub leader_epoch: LeaderEpoch,
     /// The new log start offset.
@@ -39,7 +39,7 @@ pub(crate) struct Trim {
 
 /// One change of [`Annotations`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Annotation {
+pub enum Annotation {
     /// A deleted topic. Only snapshots contain this annotation. In the log, `RemoveTopic` implies
     /// it.
     DeletedTopic(TopicId, TopicName),

@@ -7,6 +7,8 @@ use crate::access::{Acl, AclFilter};
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId, Uuid};
 
 use super::access::{CredentialChange, QuotaChange};
+use super::annotations::{Annotation, Trim};
+use super::unclean::UncleanElection;
 
 /// A request to the controller.
 #[derive(Clone, Debug, PartialEq)]
@@ -110,9 +112,34 @@ pub enum Command {
     CreateAcls(Vec<Acl>),
     /// Deletes the ACLs that match any of the filters.
     DeleteAcls(Vec<AclFilter>),
+    /// Stores one annotation.
+    Annotate(Annotation),
+    /// Prepares for a broker's logs that were written under discarded metadata, each given with its
+    /// latest leader epoch. Raises the leader epochs above those, and skips the producer ids that
+    /// the logs may contain: a new producer's records would be taken for duplicates.
+    RecoverLogs(BrokerId, Vec<(TopicId, PartitionIndex, LeaderEpoch)>),
+    /// Stores trims for the partitions' later leaders. Fails if a leader epoch has ended.
+    RecordTrims(Vec<(TopicId, PartitionIndex, Trim)>),
+    /// Commits an entry without records. A node that receives it is alive and has caught up.
+    Barrier,
+    /// Elects leaders from outside the ISR and ELR, using the replicas' reports about their logs.
+    ElectUncleanly(UncleanElection),
 }
 
 impl Command {
+    /// Whether the command commits an entry even if it produces no metadata records and the
+    /// controller is the only voter.
+    pub fn always_commits(&self) -> bool {
+        matches!(
+            self,
+            Command::Annotate(_)
+                | Command::RecoverLogs(..)
+                | Command::RecordTrims(_)
+                | Command::Barrier
+                | Command::ElectUncleanly(_)
+        )
+    }
+
     /// Whether the controller must confirm its leadership before replying, even if the command
     /// produces no metadata records.
     ///
@@ -135,7 +162,12 @@ impl Command {
             | Command::DeleteTopics { .. }
             | Command::AlterCredentials { .. }
             | Command::CreateAcls(_)
-            | Command::DeleteAcls(_) => true,
+            | Command::DeleteAcls(_)
+            | Command::Annotate(_)
+            | Command::RecoverLogs(..)
+            | Command::RecordTrims(_)
+            | Command::Barrier
+            | Command::ElectUncleanly(_) => true,
             Command::RegisterBroker(_)
             | Command::UnfenceBroker(_)
             | Command::FenceBroker(_)

@@ -13,7 +13,7 @@ use super::image::ClusterImage;
 use super::record::Record;
 use super::reply::{Removed, Reply};
 use super::unclean::UncleanElection;
-use super::{access, brokers, configs, create, elect, internal_topics, isr, reassign};
+use super::{access, brokers, configs, create, elect, internal_topics, isr, logs, reassign};
 
 /// A cluster's first block of producer ids is chosen from this many, which keeps ids at a readable
 /// nine digits.
@@ -114,7 +114,7 @@ pub(crate) fn decide_with_contacts(
         Command::Reassign { partitions, replication_may_change } => Reply::Reassigned(
             reassign::partitions(image, partitions, *replication_may_change, cx, &mut records),
         ),
-        Command::Confirm => Reply::Broker(Ok(())),
+        Command::Confirm | Command::Barrier => Reply::Broker(Ok(())),
         Command::BalanceLeaders => {
             Reply::Balanced { moved_count: elect::balance(image, cx, &mut records) }
         }
@@ -172,6 +172,18 @@ pub(crate) fn decide_with_contacts(
         Command::DeleteAcls(filters) => {
             Reply::AclsDeleted(access::delete_acls(image, filters, &mut records))
         }
+        Command::Annotate(annotation) => {
+            records.push(annotation.to_record());
+            Reply::Broker(Ok(()))
+        }
+        Command::RecoverLogs(broker, epochs) => {
+            logs::recover(image, *broker, epochs, &mut records);
+            Reply::Broker(Ok(()))
+        }
+        Command::RecordTrims(trims) => {
+            Reply::Broker(logs::record_trims(image, trims, &mut records))
+        }
+        Command::ElectUncleanly(election) => return election.decide(image, cx),
     };
 
     if is_validation(command) {
@@ -202,7 +214,12 @@ fn is_validation(command: &Command) -> bool {
         | Command::AlterCredentials { .. }
         | Command::MakeFirstUser(_)
         | Command::CreateAcls(_)
-        | Command::DeleteAcls(_) => false,
+        | Command::DeleteAcls(_)
+        | Command::Annotate(_)
+        | Command::RecoverLogs(..)
+        | Command::RecordTrims(_)
+        | Command::Barrier
+        | Command::ElectUncleanly(_) => false,
     }
 }
 

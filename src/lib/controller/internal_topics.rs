@@ -23,7 +23,7 @@ const MIN_ISR: &str = "min.insync.replicas";
 
 /// A `min.insync.replicas` that the controller has set on a growing internal topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct HeldMinIsr {
+pub struct HeldMinIsr {
     pub value: usize,
     /// The topic config to end with. `None` stands for the brokers' default.
     pub wanted: Option<usize>,

@@ -23,10 +23,10 @@ mod decide;
 mod elect;
 mod error;
 mod image;
-mod internal_command;
 mod internal_topics;
 mod isr;
 mod leases;
+mod logs;
 #[cfg(test)]
 mod properties;
 mod reassign;
@@ -50,7 +50,6 @@ pub(crate) use decide::decide_with_contacts;
 pub use decide::{Decision, DecisionContext, decide, first_records};
 pub use error::{ControllerError, Ineligibility};
 pub use image::{Broker, ClusterImage, Partition, Topic};
-pub(crate) use internal_command::InternalCommand;
 pub use leases::{Leases, SilentBroker};
 pub use record::{Record, RecordError};
 pub use reply::{

@@ -51,7 +51,12 @@ pub fn check_size(command: &Command) -> Result<(), TooLarge> {
         | Command::CreatePartitions { .. }
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds
-        | Command::DeleteAcls(_) => Ok(()),
+        | Command::DeleteAcls(_)
+        | Command::Annotate(_)
+        | Command::RecoverLogs(..)
+        | Command::RecordTrims(_)
+        | Command::Barrier
+        | Command::ElectUncleanly(_) => Ok(()),
     }
 }
 

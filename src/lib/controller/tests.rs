@@ -139,15 +139,9 @@ impl Harness {
             coming_count: self.coming_count,
             folds_case: false,
         };
-        let decision = match self.parse_internal(words) {
-            Some(command) => command.decide(&self.image, &cx),
-            None => decide_with_contacts(
-                &self.image,
-                &self.parse(words, validate_only),
-                &mut cx,
-                &self.contacts(),
-            ),
-        };
+        let command =
+            self.parse_log_command(words).unwrap_or_else(|| self.parse(words, validate_only));
+        let decision = decide_with_contacts(&self.image, &command, &mut cx, &self.contacts());
         self.id_count = id_count;
         self.next_index += u64::from(!decision.records.is_empty());
         decision

@@ -26,14 +26,14 @@ use super::reply::Reply;
 
 /// A command that elects leaders from outside the ISR and the eligible leader replicas (ELR).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UncleanElection {
+pub struct UncleanElection {
     pub trigger: Trigger,
     pub surveys: Vec<Survey>,
 }
 
 /// What causes an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Trigger {
+pub enum Trigger {
     /// An ElectLeaders request for these topic names and partition indexes, or for all partitions.
     Request(Option<Vec<(String, i32)>>),
     /// A recovery, or `unclean.leader.election.enable`.
@@ -42,7 +42,7 @@ pub(crate) enum Trigger {
 
 /// A partition that has no leader although it has active replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct OfflinePartition {
+pub struct OfflinePartition {
     pub topic: TopicId,
     pub index: PartitionIndex,
     leader_epoch: LeaderEpoch,
@@ -53,17 +53,17 @@ pub(crate) struct OfflinePartition {
 /// The reports of a partition's candidates. They are valid only while the partition stays as it
 /// was.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Survey {
+pub struct Survey {
     pub partition: OfflinePartition,
     pub reports: LogReports,
 }
 
 /// A candidate has no entry if it runs but has not reported, as klog 0.1.2 and earlier never do.
-pub(crate) type LogReports = BTreeMap<BrokerId, LogReport>;
+pub type LogReports = BTreeMap<BrokerId, LogReport>;
 
 /// The state of a candidate's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum LogReport {
+pub enum LogReport {
     /// The broker is unreachable, or could not open the log.
     Unavailable,
     Open {

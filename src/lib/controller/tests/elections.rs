@@ -1,5 +1,5 @@
 //! The script commands that stand in for the controller's node: its connections, its surveys of
-//! logs, and its internal commands.
+//! logs, and the commands that follow from them.
 
 use super::*;
 use crate::types::Offset;
@@ -36,7 +36,7 @@ impl Harness {
 
     /// Parses `elect-surveyed automatic`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`.
     /// Returns `None` for any other command.
-    pub(super) fn parse_internal(&self, words: &[&str]) -> Option<InternalCommand> {
+    pub(super) fn parse_log_command(&self, words: &[&str]) -> Option<Command> {
         let trigger = match words {
             ["recover", broker, topic, epoch] => {
                 let topic = self.image.topic(topic).expect("a topic").id;
@@ -45,10 +45,7 @@ impl Harness {
                     PartitionIndex::new(0).expect("an index"),
                     LeaderEpoch::new(number(epoch)).expect("an epoch"),
                 );
-                return Some(InternalCommand::RecoverLogs(
-                    self.broker_ref(broker).broker,
-                    vec![log],
-                ));
+                return Some(Command::RecoverLogs(self.broker_ref(broker).broker, vec![log]));
             }
             ["elect-surveyed", "automatic"] => Trigger::Automatic,
             ["elect-surveyed", partition] => {
@@ -57,10 +54,7 @@ impl Harness {
             }
             _ => return None,
         };
-        Some(InternalCommand::ElectUncleanly(UncleanElection {
-            trigger,
-            surveys: self.surveys.clone(),
-        }))
+        Some(Command::ElectUncleanly(UncleanElection { trigger, surveys: self.surveys.clone() }))
     }
 }
 

@@ -13,8 +13,7 @@ use crate::broker::state::peers::Peers;
 use crate::broker::state::producer_ids::ProducerIds;
 use crate::client::peer::PeerConnectionClass;
 use crate::controller::{
-    BrokerRef, Command, ControllerError, InternalCommand, IsrChange, IsrChangeResult, Reply,
-    check_size,
+    BrokerRef, Command, ControllerError, IsrChange, IsrChangeResult, Reply, check_size,
 };
 use crate::host;
 use crate::types::{BrokerEpoch, BrokerId, ProducerId};
@@ -26,9 +25,7 @@ use super::QuorumHandle;
 use super::control_codec::{
     auto_create_command, heartbeat_to_wire, index_of, reply_of, to_request,
 };
-use super::controller::{
-    AnyCommand, BrokerHeartbeat, CommandResult, ControllerRequest, HeartbeatReply,
-};
+use super::controller::{BrokerHeartbeat, CommandResult, ControllerRequest, HeartbeatReply};
 
 /// How long a broker's own command is retried, across controller changes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -337,21 +334,8 @@ impl ControllerClient {
         &self,
         command: Command,
     ) -> Result<CommandResult, ControlError> {
-        self.submit(AnyCommand::Command(command)).await
-    }
-
-    /// Commits an internal command if this node is the controller, and returns the index of its
-    /// entry.
-    pub(super) async fn commit_locally(
-        &self,
-        command: InternalCommand,
-    ) -> Result<u64, ControlError> {
-        self.submit(AnyCommand::Internal(command)).await.map(|done| done.index)
-    }
-
-    pub(super) async fn submit(&self, work: AnyCommand) -> Result<CommandResult, ControlError> {
         let (reply, result) = oneshot::channel();
-        self.enqueue(ControllerRequest::Command { command: work, reply })?;
+        self.enqueue(ControllerRequest::Command { command, reply })?;
         result.await.map_err(|_| ControlError::Stopping)?
     }
 

@@ -31,7 +31,8 @@ pub(super) enum PeerRequest {
     Heartbeat(BrokerHeartbeat),
 }
 
-/// Encodes a broker's own command. Returns `None` for commands that come from clients.
+/// Encodes a broker's own command. Returns `None` for commands that come from clients or from
+/// the controller's own node.
 pub(super) fn to_request(command: &Command) -> Option<ControlRequest> {
     let empty = ControlRequest::default();
     match command {
@@ -65,7 +66,12 @@ pub(super) fn to_request(command: &Command) -> Option<ControlRequest> {
         | Command::AlterCredentials { .. }
         | Command::AlterQuotas { .. }
         | Command::CreateAcls(_)
-        | Command::DeleteAcls(_) => None,
+        | Command::DeleteAcls(_)
+        | Command::Annotate(_)
+        | Command::RecoverLogs(..)
+        | Command::RecordTrims(_)
+        | Command::Barrier
+        | Command::ElectUncleanly(_) => None,
     }
 }
 

@@ -19,8 +19,7 @@ use crate::broker::telemetry::notices::Notices;
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::{
     Annotation, BrokerRef, ClusterImage, Command, Contacts, ControllerError, Decision,
-    DecisionContext, InternalCommand, Leases, Record, Reply, decide, decide_with_contacts,
-    first_records,
+    DecisionContext, Leases, Record, Reply, decide, decide_with_contacts, first_records,
 };
 use crate::host;
 #[cfg(test)]
@@ -52,18 +51,12 @@ const HEARTBEAT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A request to the controller on this node.
 pub enum ControllerRequest {
     /// Run a command.
-    Command { command: AnyCommand, reply: oneshot::Sender<Result<CommandResult, ControlError>> },
+    Command { command: Command, reply: oneshot::Sender<Result<CommandResult, ControlError>> },
     /// A broker's heartbeat.
     Heartbeat {
         heartbeat: BrokerHeartbeat,
         reply: oneshot::Sender<Result<HeartbeatReply, ControlError>>,
     },
-}
-
-/// A public or an internal controller command.
-pub enum AnyCommand {
-    Command(Command),
-    Internal(InternalCommand),
 }
 
 /// The result of a command.
@@ -116,13 +109,13 @@ pub enum HeartbeatReply {
 
 /// A command in the current batch, and the recipient of its result.
 struct PendingCommand {
-    command: AnyCommand,
+    command: Command,
     recipient: Recipient,
 }
 
 impl PendingCommand {
     fn new(command: Command, recipient: Recipient) -> PendingCommand {
-        PendingCommand { command: AnyCommand::Command(command), recipient }
+        PendingCommand { command, recipient }
     }
 }
 
@@ -373,17 +366,17 @@ impl Term<'_> {
     fn handle_request(&mut self, request: ControllerRequest, batch: &mut Vec<PendingCommand>) {
         match request {
             ControllerRequest::Command { command, reply } => {
-                if let AnyCommand::Command(Command::RegisterBroker(registration)) = &command {
+                if let Command::RegisterBroker(registration) = &command {
                     self.fence_previous_incarnation(
                         registration.broker,
                         registration.incarnation,
                         batch,
                     );
                 }
-                if let AnyCommand::Command(Command::UnregisterBroker { broker }) = &command {
+                if let Command::UnregisterBroker { broker } = &command {
                     self.leaving.insert(*broker);
                 }
-                batch.push(PendingCommand { command, recipient: Recipient::Command(reply) });
+                batch.push(PendingCommand::new(command, Recipient::Command(reply)));
             }
             ControllerRequest::Heartbeat { heartbeat, reply } => {
                 self.handle_heartbeat(heartbeat, reply, batch)
@@ -511,12 +504,8 @@ impl Term<'_> {
                 coming_count,
                 folds_case,
             };
-            let Decision { records: more, reply } = match &pending.command {
-                AnyCommand::Command(command) => {
-                    decide_with_contacts(&image, command, &mut context, &contacts)
-                }
-                AnyCommand::Internal(command) => command.decide(&image, &context),
-            };
+            let Decision { records: more, reply } =
+                decide_with_contacts(&image, &pending.command, &mut context, &contacts);
 
             apply_all(&mut image, &more);
             records.extend(more);
@@ -574,8 +563,8 @@ impl Term<'_> {
 
     /// A Metadata response has no message, so only the log can say that a topic does not fit in
     /// memory.
-    fn log_rejected_auto_creation(&mut self, command: &AnyCommand, reply: &Reply) {
-        if let AnyCommand::Command(Command::CreateTopics { topics, .. }) = command
+    fn log_rejected_auto_creation(&mut self, command: &Command, reply: &Reply) {
+        if let Command::CreateTopics { topics, .. } = command
             && let Reply::Created(results) = reply
             && topics.iter().all(|topic| topic.sending.is_none())
             && let Some((topic, Err(error))) = results
@@ -668,9 +657,8 @@ impl Term<'_> {
     /// Committing an empty entry proves that this node still leads.
     fn needs_empty_entry(&self, batch: &[PendingCommand]) -> bool {
         let has_other_voters = self.controller.quorum.roles.members().voters.len() > 1;
-        batch.iter().any(|pending| match &pending.command {
-            AnyCommand::Command(command) => has_other_voters && command.vouches_for_state(),
-            AnyCommand::Internal(_) => true,
+        batch.iter().any(|PendingCommand { command, .. }| {
+            command.always_commits() || (has_other_voters && command.vouches_for_state())
         })
     }
 

@@ -15,7 +15,7 @@ use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::Notice;
 use crate::config::TopicConfig;
 use crate::controller::{
-    BrokerRef, ClusterImage, Contact, Contacts, InternalCommand, Liveness, LogReport, LogReports,
+    BrokerRef, ClusterImage, Command, Contact, Contacts, Liveness, LogReport, LogReports,
     OfflinePartition, Reply, Survey, Trigger, UncleanElection,
 };
 use crate::host;
@@ -31,7 +31,6 @@ use crate::wire::api::k30012_describe_logs::{
 };
 
 use super::ControllerClient;
-use super::controller::AnyCommand;
 
 /// How long an unclean election waits for replicas that are starting or have not reported.
 const REPLICAS_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -254,10 +253,7 @@ impl Elections {
     }
 
     async fn submit(&self, election: UncleanElection) -> Result<Reply, ControlError> {
-        let done = self
-            .controller
-            .submit(AnyCommand::Internal(InternalCommand::ElectUncleanly(election)))
-            .await?;
+        let done = self.controller.decide_locally(Command::ElectUncleanly(election)).await?;
         Ok(done.reply)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::broker::error::ControlError;
 use crate::broker::storage::capacity::replica_capacity;
 use crate::broker::to_wire;
-use crate::controller::{Annotation, InternalCommand, Reply, Trim};
+use crate::controller::{Annotation, Command, Reply, Trim};
 use crate::host;
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use crate::wire::api::k30006_broker_report::{
@@ -16,7 +16,6 @@ use crate::wire::api::k30006_broker_report::{
 use crate::wire::error::ErrorCode;
 
 use super::ControllerClient;
-use super::controller::AnyCommand;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -111,14 +110,14 @@ impl ControllerClient {
     ) -> Result<ErrorCode, ControlError> {
         if self.has_static_cordon(broker) != request.is_cordoned {
             let cordon = Annotation::StaticCordon(broker, request.is_cordoned);
-            self.commit_locally(InternalCommand::Annotate(cordon)).await?;
+            self.decide_locally(Command::Annotate(cordon)).await?;
         }
 
         if let Ok(limit) = usize::try_from(request.replica_limit)
             && self.replica_limit_of(broker) != Some(limit)
         {
             let limit = Annotation::ReplicaLimit(broker, limit);
-            self.commit_locally(InternalCommand::Annotate(limit)).await?;
+            self.decide_locally(Command::Annotate(limit)).await?;
         }
 
         if !request.logs.is_empty() {
@@ -127,7 +126,7 @@ impl ControllerClient {
                 Some((log.topic_id, index, LeaderEpoch::new(log.leader_epoch)?))
             };
             let logs = request.logs.iter().filter_map(parse).collect();
-            self.commit_locally(InternalCommand::RecoverLogs(broker, logs)).await?;
+            self.decide_locally(Command::RecoverLogs(broker, logs)).await?;
         }
 
         if !request.trims.is_empty() {
@@ -136,9 +135,8 @@ impl ControllerClient {
                 let trim = Trim { leader_epoch, start: Offset::new(log.start_offset)? };
                 Some((log.topic_id, PartitionIndex::new(log.partition)?, trim))
             };
-            let trims =
-                InternalCommand::RecordTrims(request.trims.iter().filter_map(parse).collect());
-            let done = self.submit(AnyCommand::Internal(trims)).await?;
+            let trims = Command::RecordTrims(request.trims.iter().filter_map(parse).collect());
+            let done = self.decide_locally(trims).await?;
             if let Reply::Broker(Err(rejection)) = done.reply {
                 return Ok(to_wire::refusal(&rejection));
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker::error::ControlError;
-use crate::controller::{Annotation, InternalCommand, QuorumRole};
+use crate::controller::{Annotation, Command, QuorumRole};
 use crate::raft::{ChangeBasis, MembershipChange, MembershipChangeError, Status};
 use crate::types::BrokerId;
 use crate::wire::error::ErrorCode;
@@ -78,7 +78,7 @@ impl ControllerClient {
         let term = self.quorum.roles.role().term;
         // Committing the barrier also completes any change that is in progress. A node that has
         // just died will lack this entry, so it does not count as caught up.
-        let barrier = self.commit_locally(InternalCommand::Barrier).await?;
+        let barrier = self.decide_locally(Command::Barrier).await?.index;
         let status = self.leader_status().await?;
         let basis = ChangeBasis { term, voters: status.voters.clone() };
         let voters = self.voters_after(status, id, role)?;
@@ -89,7 +89,7 @@ impl ControllerClient {
         }
 
         // The role is recorded first, so that no later controller undoes the change.
-        self.commit_locally(InternalCommand::Annotate(Annotation::QuorumRole(id, role))).await?;
+        self.decide_locally(Command::Annotate(Annotation::QuorumRole(id, role))).await?;
         let proposed = self.quorum.driver.call(|reply| match role {
             QuorumRole::Voter => {
                 DriverCommand::Change(MembershipChange::AddVoter(id), basis, reply)
