@@ -18,14 +18,16 @@ pub enum ConfigKind {
     Topic,
     /// A broker, by id. The empty name selects the cluster-wide defaults.
     Broker,
+    /// A group, by id.
+    Group,
 }
 
-/// A topic or broker whose configs are described or changed.
+/// A topic, broker or group whose configs are described or changed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConfigResource {
     /// The resource type.
     pub kind: ConfigKind,
-    /// The topic name or broker id.
+    /// The topic name, broker id or group id.
     pub name: String,
 }
 
@@ -110,37 +112,39 @@ impl ConfigResource {
     pub fn broker(id: BrokerId) -> ConfigResource {
         ConfigResource { kind: ConfigKind::Broker, name: id.to_string() }
     }
-}
 
-/// A resource in a request. Unlike the exhaustive [`ConfigKind`], it can be a group.
-struct Resource<'a> {
-    kind: i8,
-    name: &'a str,
-    /// The only broker that can handle the request.
-    owner: Option<BrokerId>,
-    subject: String,
-}
+    /// Returns the resource for a group.
+    pub fn group(id: &str) -> ConfigResource {
+        ConfigResource { kind: ConfigKind::Group, name: id.to_owned() }
+    }
 
-impl Resource<'_> {
-    fn of(ConfigResource { kind, name }: &ConfigResource) -> Resource<'_> {
-        match kind {
-            ConfigKind::Topic => {
-                Resource { kind: 2, name, owner: None, subject: format!("topic '{name}'") }
-            }
-            ConfigKind::Broker if name.is_empty() => {
-                Resource { kind: 4, name, owner: None, subject: "all brokers".to_owned() }
-            }
-            ConfigKind::Broker => Resource {
-                kind: 4,
-                name,
-                owner: name.parse().ok().and_then(BrokerId::new),
-                subject: format!("broker {name}"),
-            },
+    /// Returns the broker that must get the request, if no other can handle it.
+    fn owner(&self) -> Option<BrokerId> {
+        match self.kind {
+            ConfigKind::Broker => self.name.parse().ok().and_then(BrokerId::new),
+            ConfigKind::Topic | ConfigKind::Group => None,
         }
     }
 
-    fn group(name: &str) -> Resource<'_> {
-        Resource { kind: 32, name, owner: None, subject: super::groups::subject(name) }
+    /// Names the resource in an error.
+    fn subject(&self) -> String {
+        let name = &self.name;
+        match self.kind {
+            ConfigKind::Topic => format!("topic '{name}'"),
+            ConfigKind::Broker if name.is_empty() => "all brokers".to_owned(),
+            ConfigKind::Broker => format!("broker {name}"),
+            ConfigKind::Group => super::groups::subject(name),
+        }
+    }
+}
+
+impl ConfigKind {
+    fn to_wire(self) -> i8 {
+        match self {
+            ConfigKind::Topic => 2,
+            ConfigKind::Broker => 4,
+            ConfigKind::Group => 32,
+        }
     }
 }
 
@@ -168,7 +172,7 @@ impl Admin {
     ) -> Result<ItemResults<ConfigResource, Vec<ConfigEntry>>, ClientError> {
         let requests: Vec<_> = resources
             .iter()
-            .map(|resource| self.describe_resource(Resource::of(resource), documentation))
+            .map(|resource| self.describe_resource(resource, documentation))
             .collect();
         let described = crate::client::try_concurrently(requests).await?;
         Ok(resources.iter().cloned().zip(described).collect())
@@ -176,13 +180,13 @@ impl Admin {
 
     async fn describe_resource(
         &self,
-        resource: Resource<'_>,
+        resource: &ConfigResource,
         documentation: bool,
     ) -> Result<Result<Vec<ConfigEntry>, ClientError>, ClientError> {
         let request = DescribeConfigsRequest {
             resources: vec![RequestResource {
-                resource_type: resource.kind,
-                resource_name: resource.name.to_owned(),
+                resource_type: resource.kind.to_wire(),
+                resource_name: resource.name.clone(),
                 configuration_keys: None,
             }],
             include_synonyms: true,
@@ -190,11 +194,11 @@ impl Admin {
         };
 
         // The response has no top-level error code, so only network errors are retried.
-        let target = resource.owner.map_or(Target::Any, Target::Broker);
+        let target = resource.owner().map_or(Target::Any, Target::Broker);
         let result = self.client.request(target, &request).retry(|_| 0).send().await;
         let response = match result {
             // Other brokers may still respond, and many callers can do without configs.
-            Err(error) if resource.owner.is_some() || error.is_unsupported() => {
+            Err(error) if resource.owner().is_some() || error.is_unsupported() => {
                 return Ok(Err(error));
             }
             response => response?,
@@ -202,10 +206,10 @@ impl Admin {
 
         let Some(result) = response.results.into_iter().next() else {
             let code = ErrorCode::UnknownServerError;
-            return Ok(Err(ClientError::broker(resource.subject, code, None)));
+            return Ok(Err(ClientError::broker(resource.subject(), code, None)));
         };
         let checked =
-            ClientError::check(|| resource.subject, result.error_code, result.error_message);
+            ClientError::check(|| resource.subject(), result.error_code, result.error_message);
         Ok(checked.map(|()| {
             let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
             entries.order_by(|a, b| a.name.cmp(&b.name));
@@ -219,7 +223,7 @@ impl Admin {
         resource: ConfigResource,
         documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_resource(Resource::of(&resource), documentation).await?
+        self.describe_resource(&resource, documentation).await?
     }
 
     /// Like [`Admin::configs_of`], but returns `None` on any error or timeout (see
@@ -248,39 +252,15 @@ impl Admin {
         changes: &[AlterConfig],
         validate_only: bool,
     ) -> Result<(), ClientError> {
-        self.alter_resource(Resource::of(resource), changes, validate_only).await
-    }
-
-    /// Returns a group's configs, sorted by name. They exist independently of the group.
-    pub async fn group_configs(&self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_resource(Resource::group(group), false).await?
-    }
-
-    /// Like [`Admin::alter_configs`], for a group.
-    pub async fn alter_group_configs(
-        &self,
-        group: &str,
-        changes: &[AlterConfig],
-        validate_only: bool,
-    ) -> Result<(), ClientError> {
-        self.alter_resource(Resource::group(group), changes, validate_only).await
-    }
-
-    async fn alter_resource(
-        &self,
-        resource: Resource<'_>,
-        changes: &[AlterConfig],
-        validate_only: bool,
-    ) -> Result<(), ClientError> {
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterResource {
-                resource_type: resource.kind,
-                resource_name: resource.name.to_owned(),
+                resource_type: resource.kind.to_wire(),
+                resource_name: resource.name.clone(),
                 configs: changes.iter().map(alter_to_wire).collect(),
             }],
             validate_only,
         };
-        let request = match resource.owner {
+        let request = match resource.owner() {
             Some(broker) => self.client.request(Target::Broker(broker), &request).retry(|_| 0),
             None => self
                 .client
@@ -290,9 +270,24 @@ impl Admin {
         let response = request.effect(write_unless(validate_only)).send().await?;
         let result = response.responses.into_iter().next();
         ClientError::check_item(
-            || resource.subject,
+            || resource.subject(),
             result.map(|result| (result.error_code, result.error_message)),
         )
+    }
+
+    /// Returns a group's configs, sorted by name. They exist independently of the group.
+    pub async fn group_configs(&self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
+        self.configs_of(ConfigResource::group(group), false).await
+    }
+
+    /// Like [`Admin::alter_configs`], for a group.
+    pub async fn alter_group_configs(
+        &self,
+        group: &str,
+        changes: &[AlterConfig],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        self.alter_configs(&ConfigResource::group(group), changes, validate_only).await
     }
 }
 
