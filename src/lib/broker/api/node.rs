@@ -14,7 +14,7 @@ use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::fetch_history::FetchHistory;
 use crate::broker::state::fetch_sessions::FetchSessions;
 use crate::broker::state::interceptor::Interceptor;
-use crate::broker::state::listener::{Listener, TokenValidators};
+use crate::broker::state::listener::Listener;
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
 use crate::broker::state::producer_ids::ProducerIds;
@@ -69,7 +69,6 @@ pub struct Node {
     pub controller_client: ControllerClient,
     /// Routes requests to the transaction coordinators.
     pub txn_service: Arc<TxnService>,
-    pub(crate) token_validators: TokenValidators,
     pub(crate) group_service: Arc<GroupService>,
     pub(crate) share_service: Arc<ShareService>,
     /// Flushes that requests wait for.

@@ -24,7 +24,7 @@ use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::fetch_history::FetchHistory;
 use crate::broker::state::fetch_sessions::FetchSessions;
 use crate::broker::state::interceptor::Interceptor;
-use crate::broker::state::listener::{Listener, token_validators};
+use crate::broker::state::listener::Listener;
 use crate::broker::state::metadata::{Metadata, random_id};
 use crate::broker::state::peers::{Deadlines, PeerSecurity, Peers};
 use crate::broker::state::quotas::Quotas;
@@ -47,7 +47,6 @@ pub fn open(
     remove_invalid_cordon(&mut config);
 
     let listeners = Listener::read_all(&config)?;
-    let token_validators = token_validators(&config.settings, &listeners)?;
     // The first user can exist only if some listener authenticates clients.
     let has_authentication = listeners.iter().any(|listener| listener.authenticates_clients());
     let first_user = if has_authentication { config.first_user.as_ref() } else { None };
@@ -136,7 +135,6 @@ pub fn open(
             ms: settings.quota_window_ms,
         })),
         listeners,
-        token_validators,
         authorizer,
         peers,
         tasks,

@@ -1,6 +1,5 @@
 //! A client listener at run time: its advertised address, SASL mechanisms and TLS certificates.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, SaslMechanism};
@@ -28,6 +27,8 @@ pub struct Listener {
     pub declared: Option<DeclaredUsers>,
     /// The TLS configuration, or `None` for plaintext.
     pub tls: Option<Tls>,
+    /// Set if the listener offers OAUTHBEARER.
+    pub(crate) token_validator: Option<Arc<TokenValidator>>,
 }
 
 impl Listener {
@@ -43,12 +44,26 @@ impl Listener {
             let declared = declared_users(&settings, &name)?;
             let offers_plain = sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain));
             let declared = if offers_plain { declared } else { None };
+            let token_validator = if sasl.contains(&LoginMechanism::OAuthBearer) {
+                let validator = TokenValidator::new(&settings)
+                    .map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
+                Some(Arc::new(validator))
+            } else {
+                None
+            };
             let tls = if protocol.has_tls {
                 Some(Tls::read(settings).map_err(StartError::Tls)?)
             } else {
                 None
             };
-            listeners.push(Arc::new(Listener { name, advertise, sasl, declared, tls }));
+            listeners.push(Arc::new(Listener {
+                name,
+                advertise,
+                sasl,
+                declared,
+                tls,
+                token_validator,
+            }));
         }
         Ok(listeners)
     }
@@ -64,26 +79,6 @@ impl Listener {
     pub(crate) fn authenticates_clients(&self) -> bool {
         !self.sasl.is_empty() || self.tls.as_ref().is_some_and(Tls::asks_clients)
     }
-}
-
-/// The validator of each listener that offers OAUTHBEARER, by listener name.
-pub(crate) type TokenValidators = BTreeMap<String, Arc<TokenValidator>>;
-
-/// Creates the validators and loads their keys. Blocks.
-pub(crate) fn token_validators(
-    settings: &Settings,
-    listeners: &[Arc<Listener>],
-) -> Result<TokenValidators, StartError> {
-    let mut validators = BTreeMap::new();
-    for listener in
-        listeners.iter().filter(|listener| listener.sasl.contains(&LoginMechanism::OAuthBearer))
-    {
-        let name = &listener.name;
-        let validator = TokenValidator::new(&listener_settings(settings, name))
-            .map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
-        validators.insert(name.clone(), Arc::new(validator));
-    }
-    Ok(validators)
 }
 
 fn sasl_mechanisms(settings: &Settings) -> Result<Vec<LoginMechanism>, StartError> {

@@ -397,9 +397,9 @@ impl SaslExchange<'_> {
             parse_bearer_message(message).ok_or(ScramError::Malformed("message"))?;
         let validator = self
             .cx
-            .node
-            .token_validators
-            .get(&self.cx.listener.name)
+            .listener
+            .token_validator
+            .as_ref()
             .expect("a listener that offers OAUTHBEARER has a validator");
         let validated = Box::pin(validator.validate(token, self.cx.node.clock().wall())).await;
         let (user, valid_for) = match validated {
