@@ -146,14 +146,8 @@ impl<O: Observer> Driver<O> {
         Ok((result, Some(LeaderCompaction { removal_offset, is_clean, must_compact })))
     }
 
-    /// Returns a compaction job if one is due.
-    #[cfg(test)]
-    pub fn plan_compaction(&mut self, now: WallMs) -> Result<Option<CompactJob>, LogError> {
-        self.plan_compaction_for(CompactionTrigger::Schedule, now)
-    }
-
     /// Returns a compaction job if `trigger` calls for one.
-    pub fn plan_compaction_for(
+    pub fn plan_compaction(
         &mut self,
         trigger: CompactionTrigger,
         now: WallMs,

@@ -393,11 +393,6 @@ impl Replica {
         self.assignment.isr.contains(&self.me)
     }
 
-    /// Returns whether every replica is in the ISR, and therefore has all committed records.
-    pub fn are_all_in_sync(&self) -> bool {
-        self.assignment.replicas.is_subset(&self.assignment.isr)
-    }
-
     /// Returns the latest state from the controller.
     pub fn assignment(&self) -> &Assignment {
         &self.assignment

@@ -17,9 +17,9 @@ use crate::log::{
     CompactJob, Log, LogConfig, ReadError, ReadFrom, RecoveryParams, Shutdown, TxnProof, ValidBatch,
 };
 use crate::partition::{
-    AppendParams, CompactionReport, Driver, FetchResult, FetcherAction, FetchingFollower,
-    Isolation, IsrProposal, LeaderCompaction, LeaderFetchResult, Observer, PartitionReadError,
-    ReadParams, ReadPhase, Reader, StorageEvent, Written,
+    AppendParams, CompactionReport, CompactionTrigger, Driver, FetchResult, FetcherAction,
+    FetchingFollower, Isolation, IsrProposal, LeaderCompaction, LeaderFetchResult, Observer,
+    PartitionReadError, ReadParams, ReadPhase, Reader, StorageEvent, Written,
 };
 use crate::replica::{
     Acks, Assignment, FollowerFetch, LogOffsets, Outcome, Replica, ReplicaConfig, Ticket,
@@ -550,7 +550,9 @@ impl SimPartition {
             let flushed = job.run();
             driver.apply_flush(flushed, now).expect("no storage fault is injected");
         }
-        self.compaction = driver.plan_compaction(now).expect("no storage fault is injected");
+        self.compaction = driver
+            .plan_compaction(CompactionTrigger::Schedule, now)
+            .expect("no storage fault is injected");
     }
 
     /// Deletes the segments below the log start offset.

@@ -2,6 +2,8 @@
 //! subscribers.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
@@ -31,12 +33,12 @@ pub enum DiskState {
 #[derive(Clone, Debug)]
 pub struct Disk {
     state: watch::Sender<DiskState>,
-    compaction: watch::Sender<Option<String>>,
+    is_compaction_failing: Arc<AtomicBool>,
 }
 
 impl Default for Disk {
     fn default() -> Disk {
-        Disk { state: watch::Sender::new(DiskState::Good), compaction: watch::Sender::new(None) }
+        Disk { state: watch::Sender::new(DiskState::Good), is_compaction_failing: Arc::default() }
     }
 }
 
@@ -51,21 +53,11 @@ impl Disk {
         self.state.subscribe()
     }
 
-    /// Subscribes to the status of compaction: the error when it starts to fail, and `None` when it
-    /// recovers.
-    pub fn watch_compaction(&self) -> watch::Receiver<Option<String>> {
-        self.compaction.subscribe()
-    }
-
     pub(crate) fn set_compaction_status(&self, failure: Option<String>) {
         const HINT: &str = "it needs intact segments (check with 'klog log verify') and free \
              space for one more (segment.bytes)";
-        let has_changed = self.compaction.send_if_modified(|known| {
-            let was_failing = known.is_some();
-            known.clone_from(&failure);
-            was_failing != failure.is_some()
-        });
-        if !has_changed {
+        let was_failing = self.is_compaction_failing.swap(failure.is_some(), Ordering::Relaxed);
+        if was_failing == failure.is_some() {
             return;
         }
         match failure {

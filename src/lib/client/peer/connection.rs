@@ -231,10 +231,10 @@ impl PeerConnection {
         config: &HandshakeConfig,
         timeout: Duration,
     ) -> Result<PeerConnection, PeerError> {
-        let dialed = tokio::time::timeout(timeout, dial(address, to, class, config))
+        let stream = tokio::time::timeout(timeout, dial(address, to, class, config))
             .await
             .map_err(|_| PeerError::TimedOut)??;
-        Ok(PeerConnection::over(dialed.stream, to, FaultGate::open()))
+        Ok(PeerConnection::over(stream, to, FaultGate::open()))
     }
 
     /// Takes over a socket whose handshake is complete.

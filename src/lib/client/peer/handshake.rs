@@ -145,17 +145,6 @@ pub struct AcceptedPeer {
     pub address: Option<String>,
 }
 
-/// An authenticated connection to a listener.
-#[derive(Debug)]
-pub struct DialedPeer {
-    /// The socket, positioned after the handshake.
-    pub stream: TcpStream,
-    /// Distinguishes the peer's process from earlier ones with the same node id.
-    pub incarnation: Uuid,
-    /// The peer's cluster id, or [`Uuid::ZERO`] if it does not know one yet.
-    pub cluster: Uuid,
-}
-
 /// The listener's data from a handshake.
 #[derive(Debug)]
 pub(crate) struct PeerInfo {
@@ -193,15 +182,15 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Transport for T {}
 
 /// Connects to a node and performs the handshake. There is no timeout: a paused node responds when
 /// it resumes.
-pub async fn dial(
+pub(super) async fn dial(
     address: &str,
     to: BrokerId,
     class: PeerConnectionClass,
     config: &HandshakeConfig,
-) -> Result<DialedPeer, PeerError> {
+) -> Result<TcpStream, PeerError> {
     let mut stream = connect_to(address).await?;
-    let PeerInfo { incarnation, cluster, .. } = initiate(&mut stream, to, class, config).await?;
-    Ok(DialedPeer { stream, incarnation, cluster })
+    initiate(&mut stream, to, class, config).await?;
+    Ok(stream)
 }
 
 pub(crate) async fn connect_to(address: &str) -> Result<TcpStream, PeerError> {

@@ -10,7 +10,7 @@ mod socket;
 pub use connection::PeerConnection;
 pub use fault::{Fault, FaultGate};
 pub(crate) use handshake::{AcceptOptions, PeerInfo, accept, connect_to, initiate};
-pub use handshake::{AcceptedPeer, DialedPeer, HandshakeConfig, Secret, admit, dial};
+pub use handshake::{AcceptedPeer, HandshakeConfig, Secret, admit};
 pub(crate) use socket::UserTimeout;
 pub use socket::enable_dead_peer_detection;
 

@@ -18,7 +18,6 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -68,15 +67,8 @@ impl TokenIssuer {
         Ok(TokenIssuer { home: home.clone(), key })
     }
 
-    /// Serves POST requests to any path until the listener fails.
-    pub async fn serve(self, listener: TcpListener) -> io::Result<()> {
-        self.serve_from(Acceptor::new(listener.into_std()?, None)?, None).await
-    }
-
-    /// Like [`TokenIssuer::serve`], for a listener that may have more sockets. With a keystore, it
-    /// serves HTTPS.
-    #[doc(hidden)]
-    pub async fn serve_from(
+    /// Serves POST requests to any path until the listener fails. With a keystore, it serves HTTPS.
+    pub async fn serve(
         self,
         mut listener: Acceptor,
         keystore: Option<&KeyStore>,

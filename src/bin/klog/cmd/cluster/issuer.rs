@@ -68,6 +68,6 @@ fn run(args: IssuerArgs, ctx: &Context) -> anyhow::Result<()> {
             out.line(url)?;
         }
         io::stdout().flush()?;
-        Ok(issuer.serve_from(listener, keystore.as_ref()).await?)
+        Ok(issuer.serve(listener, keystore.as_ref()).await?)
     })
 }

@@ -129,7 +129,7 @@ async fn compact(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {
     let passes = move |replica: &Partition, now| {
         replica.flush_closed(now)?;
         for _ in 0..=usize::from(expires_at_once) {
-            while replica.compact_for(CompactionTrigger::Request, now, keys_bytes_max)? {}
+            while replica.compact(CompactionTrigger::Request, now, keys_bytes_max)? {}
         }
         Ok(())
     };

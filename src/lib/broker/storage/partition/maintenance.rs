@@ -119,21 +119,16 @@ impl Partition {
         self.lock().apply_flush(flushed, now)
     }
 
-    /// Runs one compaction pass if one is due. Blocks. Returns whether the key map filled up, so
-    /// that another pass is needed.
-    pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
-        self.compact_for(CompactionTrigger::Schedule, now, keys_bytes_max)
-    }
-
-    /// Like [`Partition::compact`], with the reason for the pass.
-    pub(crate) fn compact_for(
+    /// Runs one compaction pass if `trigger` calls for one. Blocks. Returns whether the key map
+    /// filled up, so that another pass is needed.
+    pub(crate) fn compact(
         &self,
         trigger: CompactionTrigger,
         now: WallMs,
         keys_bytes_max: usize,
     ) -> Result<bool, LogError> {
         let _only_pass = self.compacting.locked();
-        let Some(job) = self.lock().plan_compaction_for(trigger, now)? else { return Ok(false) };
+        let Some(job) = self.lock().plan_compaction(trigger, now)? else { return Ok(false) };
         if self.with_log(Log::must_flush_for_compaction) == Some(true) {
             let is_flushed = self.flush_all(now);
             if !is_flushed {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::notices::FileOperation;
 use crate::log::LogError;
-use crate::partition::Holdback;
+use crate::partition::{CompactionTrigger, Holdback};
 use crate::types::{Clock, Offset, TopicPartition};
 
 use super::{Partition, Partitions};
@@ -55,7 +55,8 @@ impl Partitions {
         let mut has_more = false;
         let done = self.round(PartitionSet::Compacted, |partition| {
             let report = partition.compaction_report();
-            let result = partition.compact(clock.wall(), keys_bytes_max);
+            let result =
+                partition.compact(CompactionTrigger::Schedule, clock.wall(), keys_bytes_max);
             if partition.compaction_report() != report {
                 // A follower sends the new report with its next fetch.
                 self.replication().leaders.follow(partition);
