@@ -1,11 +1,9 @@
-//! Decodes user-edited text files, normalizing their encoding, byte order marks and line endings.
+//! Reads user-edited text files, normalizing their byte order marks and line endings.
 
 use std::io;
 use std::path::Path;
 
-/// The byte order mark, which Windows tools write at the start of a file (Unicode 16, section
-/// 23.8).
-pub const BYTE_ORDER_MARK: &str = "\u{feff}";
+use crate::types::text::{self, MalformedText};
 
 /// Reads a file and [`decode`]s it.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
@@ -13,7 +11,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(&bytes)
 }
 
-/// Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it.
+/// Decodes UTF-8, or UTF-16 with a byte order mark.
 ///
 /// CRLF and CR become LF. Byte order marks are removed from the start of every line, because
 /// concatenated files have several.
@@ -22,32 +20,32 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 ///
 /// Returns [`io::ErrorKind::InvalidData`], with the line number, for any other encoding.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    let text = match bytes {
-        [0xff, 0xfe, ..] => utf_16(bytes, u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] => utf_16(bytes, u16::from_be_bytes)?,
-        _ => str::from_utf8(bytes)
-            .map_err(|error| invalid_text(&String::from_utf8_lossy(&bytes[..error.valid_up_to()])))?
-            .to_owned(),
-    };
+    validate(text::decode(bytes))
+}
+
+/// Like [`decode`], for a properties file, which may also be in ISO 8859-1.
+#[cfg(feature = "console")]
+pub(crate) fn decode_properties(bytes: &[u8]) -> io::Result<String> {
+    validate(text::decode_properties(bytes))
+}
+
+/// Like [`decode`], but replaces invalid bytes with U+FFFD and keeps NULs.
+pub fn decode_lossy(bytes: &[u8]) -> String {
+    normalize_lines(&text::decode_lossy(bytes))
+}
+
+fn validate(decoded: Result<String, MalformedText>) -> io::Result<String> {
+    let text = decoded.map_err(|malformed| invalid_text(&malformed.before))?;
     // UTF-16 without a byte order mark can be valid UTF-8, with NULs between the characters.
     if let Some((before, _)) = text.split_once('\0') {
         return Err(invalid_text(before));
     }
-    Ok(text
-        .replace("\r\n", "\n")
-        .replace('\r', "\n")
-        .split_inclusive('\n')
-        .map(|line| line.trim_start_matches(BYTE_ORDER_MARK))
-        .collect())
+    Ok(normalize_lines(&text))
 }
 
-fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> io::Result<String> {
-    let (pairs, rest) = bytes.as_chunks();
-    let mut text = String::new();
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(character.map_err(|_| invalid_text(&text))?);
-    }
-    if rest.is_empty() { Ok(text) } else { Err(invalid_text(&text)) }
+fn normalize_lines(text: &str) -> String {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    text.split_inclusive('\n').map(text::trim_boms).collect()
 }
 
 fn invalid_text(before: &str) -> io::Error {

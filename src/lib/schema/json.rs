@@ -8,6 +8,7 @@ use serde::de::{Error as _, IgnoredAny};
 
 use super::error::excerpt;
 use super::{DataError, SchemaError};
+use crate::types::text::trim_boms;
 
 /// The deepest nesting of a document or an Avro value.
 pub(super) const DEPTH_MAX: usize = 256;
@@ -31,7 +32,7 @@ impl<'a> Json<'a> {
     }
 
     pub fn parse_schema(text: &'a str) -> Result<Json<'a>, SchemaError> {
-        Json::parse(text.trim_start_matches('\u{feff}'))
+        Json::parse(trim_boms(text))
             .map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))
     }
 

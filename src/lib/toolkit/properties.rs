@@ -47,10 +47,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<Property>> {
 
 /// Like [`read`], for the contents of a file.
 pub fn decode(bytes: &[u8]) -> io::Result<Vec<Property>> {
-    // Fall back to ISO 8859-1, Java's default for properties files.
-    let as_latin =
-        |_| text::decode(bytes.iter().copied().map(char::from).collect::<String>().as_bytes());
-    Ok(parse(&text::decode(bytes).or_else(as_latin)?))
+    Ok(parse(&text::decode_properties(bytes)?))
 }
 
 fn parse(text: &str) -> Vec<Property> {

@@ -1,9 +1,11 @@
-//! Basic types that all modules share: offsets, epochs, ids, time, limits, file names and replica
-//! placement.
+//! Basic types that all modules share: offsets, epochs, ids, time, limits, file names, text
+//! decoding and replica placement.
 
 pub mod files;
 pub mod limits;
 pub mod pattern;
+#[doc(hidden)]
+pub mod text;
 
 mod address;
 mod collections;

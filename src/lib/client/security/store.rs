@@ -292,14 +292,12 @@ impl StoreSource {
             _ => (),
         }
 
-        let text = match text::decode(&bytes) {
-            Ok(text) => text,
-            // Text outside the PEM blocks may have any encoding (RFC 7468, section 2).
-            Err(_) if memchr::memmem::find(&bytes, b"-BEGIN ").is_some() => {
-                String::from_utf8_lossy(&bytes).into_owned()
-            }
-            Err(_) => return Err(UNKNOWN_FORMAT.to_owned()),
-        };
+        // Text outside the PEM blocks may have any encoding (RFC 7468, section 2).
+        let text = text::decode_lossy(&bytes);
+        let is_binary = text.contains(['\0', char::REPLACEMENT_CHARACTER]);
+        if is_binary && !text.contains("-BEGIN ") {
+            return Err(UNKNOWN_FORMAT.to_owned());
+        }
         if text.contains("Proc-Type: 4,ENCRYPTED") {
             Err(UNSUPPORTED_CIPHER.to_owned())
         } else {

@@ -22,6 +22,7 @@ use super::{delete, read, register, settings};
 use crate::client::AclOperation::{self, AlterConfigs, Delete, Describe};
 use crate::registry::model::CONTENT_TYPE;
 use crate::types::CollectMap as _;
+use crate::types::text::bom_len;
 
 const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bounds the memory of request bodies.
@@ -260,8 +261,7 @@ async fn read_body(headers: &HeaderMap, body: Body) -> ApiResult<Value> {
             .with(format!("set the Content-Type header to application/json or {CONTENT_TYPE}")));
     }
     // serde_json rejects nesting beyond 128 levels.
-    let object =
-        serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes));
+    let object = serde_json::from_slice(&bytes[bom_len(&bytes)..]);
     object.map(Value::Object).map_err(|error| {
         Code::BadRequest.with(format!("the request body is not a JSON object: {error}"))
     })

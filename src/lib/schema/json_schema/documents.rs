@@ -11,6 +11,7 @@ use serde_json::Value;
 use super::{adapt, opaque};
 use crate::schema::error::excerpt;
 use crate::schema::{Origin, ResolvedReference, SchemaError};
+use crate::types::text::trim_boms;
 
 /// Confluent's registry assumes this draft if `$schema` is absent or unknown.
 const DEFAULT_DRAFT: &str = "http://json-schema.org/draft-07/schema#";
@@ -120,7 +121,7 @@ fn without_fragment(uri: &str) -> &str {
 }
 
 pub(super) fn read(text: &str) -> Result<Value, SchemaError> {
-    let mut value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+    let mut value: Value = serde_json::from_str(trim_boms(text))
         .map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))?;
     if Draft::Unknown.detect(&value) == Draft::Unknown
         && let Some(members) = value.as_object_mut()

@@ -29,6 +29,7 @@ use super::{
     Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
     Scalars, Schema, SchemaError,
 };
+use crate::types::text::trim_boms;
 use print::MapEntries;
 use types::Types;
 
@@ -51,7 +52,7 @@ impl ProtobufSchema {
         references: &[ResolvedReference],
         origin: Origin,
     ) -> Result<ProtobufSchema, SchemaError> {
-        let mut text = text.trim_start_matches('\u{feff}').to_owned();
+        let mut text = trim_boms(text).to_owned();
         let mut linked = link::link(&text, references, origin)?;
         if linked.is_base64 {
             // A descriptor can hold what the language forbids, and the text is what gets stored.

@@ -20,7 +20,7 @@ use memchr::{memchr, memmem};
 
 use super::record::InputRecord;
 use super::text::excerpt;
-use crate::config::text::BYTE_ORDER_MARK;
+use crate::types::text::bom_len;
 pub use ahead::{Lookahead, ParsedAhead};
 pub use cells::{CellLocale, DateOrder, DecimalMark, TableSchema};
 pub use decode::InputDecoder;
@@ -151,12 +151,11 @@ impl Framing {
 
     /// Returns a warning if the input starts with a byte order mark that this framing keeps.
     pub fn encoding_warning(&self, start: &[u8]) -> Option<&'static str> {
-        (start.starts_with(BYTE_ORDER_MARK.as_bytes())
-            && matches!(self, Framing::Delimited(_) | Framing::Format(_)))
-        .then_some(
-            "the input starts with a byte order mark, which becomes part of the first record; \
+        (bom_len(start) > 0 && matches!(self, Framing::Delimited(_) | Framing::Format(_)))
+            .then_some(
+                "the input starts with a byte order mark, which becomes part of the first record; \
              remove it with 'tail -c +4'",
-        )
+            )
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
+use klog::types::text::trim_boms;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use nix::sys::termios::{
     LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr,
@@ -43,10 +44,7 @@ pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Fail
 fn read_stdin_line() -> Result<String, Failure> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line).map_err(read_error)?;
-    Ok(line
-        .trim_start_matches(klog::config::text::BYTE_ORDER_MARK)
-        .trim_end_matches(['\r', '\n'])
-        .to_owned())
+    Ok(trim_boms(&line).trim_end_matches(['\r', '\n']).to_owned())
 }
 
 fn read_error(error: io::Error) -> Failure {

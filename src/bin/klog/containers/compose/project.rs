@@ -31,8 +31,7 @@ pub struct Project {
 /// except `name`.
 pub fn is_compose_file(path: &Path) -> bool {
     let Ok(bytes) = read_start(path) else { return false };
-    let text =
-        text::decode(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    let text = text::decode_lossy(&bytes);
     let source = Rc::new(Source {
         path: path.to_owned(),
         directory: PathBuf::new(),

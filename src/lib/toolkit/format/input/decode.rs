@@ -5,6 +5,7 @@ use std::io::{self, Cursor, ErrorKind, Read};
 use flate2::read::MultiGzDecoder;
 
 use crate::schema::ContainerReader;
+use crate::types::text::{TextReader, bom_len};
 
 type Reader<'a> = Box<dyn Read + 'a>;
 
@@ -14,7 +15,7 @@ enum Encoding {
     Zstd,
     AvroContainer,
     Utf8,
-    Utf16(fn([u8; 2]) -> u16),
+    Utf16,
     Unsupported(&'static str),
 }
 
@@ -26,8 +27,8 @@ const SIGNATURES: &[(&[u8], Encoding)] = &[
     (b"\x50\x2a\x4d\x18", Encoding::Zstd),
     (b"\xef\xbb\xbf", Encoding::Utf8),
     (b"\xff\xfe\0\0", Encoding::Unsupported("UTF-32; convert it with 'iconv -f UTF-32 -t UTF-8'")),
-    (b"\xff\xfe", Encoding::Utf16(u16::from_le_bytes)),
-    (b"\xfe\xff", Encoding::Utf16(u16::from_be_bytes)),
+    (b"\xff\xfe", Encoding::Utf16),
+    (b"\xfe\xff", Encoding::Utf16),
     (b"\xfd7zXZ\0", Encoding::Unsupported("compressed with xz; pipe it through 'xz -dc'")),
     (b"BZh?1AY&SY", Encoding::Unsupported("compressed with bzip2; pipe it through 'bzip2 -dc'")),
     (b"\x04\x22\x4d\x18", Encoding::Unsupported("compressed with lz4; pipe it through 'lz4 -dc'")),
@@ -48,6 +49,8 @@ const SIGNATURES: &[(&[u8], Encoding)] = &[
 
 const PARQUET: &str = "a Parquet file; convert it to JSON lines or CSV, for example with DuckDB, \
      or send it as one record with --whole";
+const MALFORMED_UTF16: &str =
+    "it starts with a UTF-16 byte order mark but is not valid UTF-16; -D '\\n' reads binary lines";
 
 /// The size of the first read from each layer.
 const PREFIX_BYTES: usize = 1 << 20;
@@ -127,8 +130,14 @@ impl<'a> InputDecoder<'a> {
             self.layers_left -= 1;
         } else {
             self.layers_left = 0;
-            self.prefix.drain(..magic.len());
         }
+        let skipped_len = match encoding {
+            Encoding::AvroContainer => magic.len(),
+            // UTF-8 bypasses the text decoder, because records may hold any bytes.
+            Encoding::Utf8 => bom_len(&self.prefix),
+            Encoding::Gzip | Encoding::Zstd | Encoding::Utf16 | Encoding::Unsupported(_) => 0,
+        };
+        self.prefix.drain(..skipped_len);
         self.is_transforming |= !matches!(encoding, Encoding::Utf8);
         self.is_avro = matches!(encoding, Encoding::AvroContainer);
         let rest = std::mem::replace(&mut self.reader, Box::new(io::empty()));
@@ -139,12 +148,7 @@ impl<'a> InputDecoder<'a> {
             Encoding::Zstd => Box::new(zstd::Decoder::new(reader)?),
             Encoding::AvroContainer => Box::new(ContainerReader::new(reader)),
             Encoding::Utf8 => reader,
-            Encoding::Utf16(unit) => Box::new(Utf16Reader {
-                reader,
-                unit,
-                undecoded: Vec::new(),
-                decoded: Cursor::default(),
-            }),
+            Encoding::Utf16 => Box::new(TextReader::new(reader, MALFORMED_UTF16)),
             Encoding::Unsupported(what) => {
                 return Err(io::Error::new(ErrorKind::InvalidData, format!("it is {what}")));
             }
@@ -167,43 +171,6 @@ impl Read for InputDecoder<'_> {
             }
             _ => error,
         })
-    }
-}
-
-/// Converts UTF-16 to UTF-8. Malformed input is an error, not a replacement character.
-struct Utf16Reader<'a> {
-    reader: Reader<'a>,
-    unit: fn([u8; 2]) -> u16,
-    undecoded: Vec<u8>,
-    decoded: Cursor<String>,
-}
-
-impl Read for Utf16Reader<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        const SURROGATE_PAIR_BYTES: usize = 4;
-        loop {
-            let count = self.decoded.read(buffer)?;
-            if count > 0 || buffer.is_empty() {
-                return Ok(count);
-            }
-            let is_malformed = self.undecoded.len() >= SURROGATE_PAIR_BYTES;
-            let read_len = if is_malformed { 0 } else { self.reader.read(buffer)? };
-            match read_len {
-                0 if self.undecoded.is_empty() => return Ok(0),
-                0 => {
-                    let message = "it starts with a UTF-16 byte order mark but is not valid \
-                         UTF-16; -D '\\n' reads binary lines";
-                    return Err(io::Error::new(ErrorKind::InvalidData, message));
-                }
-                count => self.undecoded.extend_from_slice(&buffer[..count]),
-            }
-            let text: String =
-                char::decode_utf16(self.undecoded.as_chunks().0.iter().copied().map(self.unit))
-                    .map_while(Result::ok)
-                    .collect();
-            self.undecoded.drain(..text.encode_utf16().count() * 2);
-            self.decoded = Cursor::new(text);
-        }
     }
 }
 

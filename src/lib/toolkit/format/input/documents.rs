@@ -4,8 +4,8 @@
 use memchr::{memchr, memchr_iter, memrchr};
 
 use super::InputError;
-use crate::config::text::BYTE_ORDER_MARK;
 use crate::toolkit::format::json::{Scanner, SyntaxError, is_valid, is_whitespace};
+use crate::types::text::bom_len;
 
 /// How far to look for a second line after an array.
 const LOOKAHEAD_BYTES: usize = 1 << 20;
@@ -42,8 +42,8 @@ impl DocumentSplitter {
             return self.step_array(input, at_end, line);
         }
         // In concatenated files, any document may start with a byte order mark.
-        if input.starts_with(BYTE_ORDER_MARK.as_bytes()) {
-            return Ok(Frame::Padding(BYTE_ORDER_MARK.len()));
+        if let len @ 1.. = bom_len(input) {
+            return Ok(Frame::Padding(len));
         }
 
         let indent = blanks_len(input);

@@ -5,8 +5,8 @@
 use csv::ByteRecord;
 use memchr::{memchr, memchr3};
 
-use crate::config::text::BYTE_ORDER_MARK;
 use crate::toolkit::format::swar::{bytes_below, len_before, splat};
+use crate::types::text::bom_len;
 
 /// The most cells of a row. A cell takes eight bytes of memory even if it is empty.
 pub(super) const CELLS_MAX: usize = 100_000;
@@ -23,9 +23,7 @@ pub struct RowReader<'a> {
 
 impl<'a> RowReader<'a> {
     pub fn new(input: &'a [u8], at_end: bool, delimiter: u8) -> RowReader<'a> {
-        let position =
-            if input.starts_with(BYTE_ORDER_MARK.as_bytes()) { BYTE_ORDER_MARK.len() } else { 0 };
-        RowReader { input, at_end, delimiter, position }
+        RowReader { input, at_end, delimiter, position: bom_len(input) }
     }
 
     /// See [`read_row`].

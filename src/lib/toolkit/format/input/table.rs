@@ -8,10 +8,10 @@ use super::cells::{CellConverter, TableSchema};
 use super::header::Header;
 use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
-use crate::config::text::BYTE_ORDER_MARK;
 use crate::schema::CellType;
 use crate::toolkit::format::json::unescaped_len;
 use crate::toolkit::format::jsonl::{write_escaped, write_string};
+use crate::types::text::bom_len;
 
 /// The number of rows that are examined for the decimal mark and the date order before the first is
 /// converted.
@@ -219,9 +219,9 @@ fn spans_lines(text: &[u8]) -> bool {
 /// Removes the byte order mark and the quotes that the first header cell of a concatenated file may
 /// have.
 pub(super) fn without_mark(cell: &[u8]) -> &[u8] {
-    match cell.strip_prefix(BYTE_ORDER_MARK.as_bytes()) {
-        Some([b'"', name @ .., b'"'] | name) => name,
-        None => cell,
+    match cell.split_at(bom_len(cell)) {
+        ([], _) => cell,
+        (_, [b'"', name @ .., b'"'] | name) => name,
     }
 }
 
