@@ -41,12 +41,7 @@ fn format_attribute(name: &AttributeTypeAndValue<'_>) -> Option<String> {
     let keyword = KEYWORDS.iter().find(|(number, _)| *number == kind).map(|(_, keyword)| *keyword);
     Some(match keyword.zip(str::from_utf8(name.as_slice()).ok()) {
         Some((keyword, text)) => format!("{keyword}={}", escaped(text)),
-        None => name
-            .attr_value()
-            .to_der_vec()
-            .ok()?
-            .iter()
-            .fold(format!("{kind}=#"), |shown, byte| format!("{shown}{byte:02x}")),
+        None => format!("{kind}=#{}", hex::encode(name.attr_value().to_der_vec().ok()?)),
     })
 }
 

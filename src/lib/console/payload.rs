@@ -121,20 +121,16 @@ pub fn as_text(bytes: &[u8]) -> Option<&str> {
         .filter(|text| !text.contains(|c: char| c.is_control() && !"\t\n\r".contains(c)))
 }
 
+/// Returns pairs of hex digits, separated by spaces.
 pub fn hex(bytes: &[u8]) -> String {
-    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-    bytes.iter().flat_map(|byte| [' ', digit(byte >> 4), digit(byte & 15)]).skip(1).collect()
+    let digits = hex::encode(bytes);
+    let starts = (0..digits.len()).step_by(2);
+    starts.flat_map(|at| [" ", &digits[at..at + 2]]).skip(1).collect()
 }
 
 /// Parses pairs of hex digits, ignoring whitespace.
 pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u8> = text
-        .chars()
-        .filter(|c| !c.is_whitespace())
-        .map(|c| Some(c.to_digit(16)? as u8))
-        .collect::<Option<_>>()?;
-    let (pairs, odd) = digits.as_chunks();
-    odd.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
+    hex::decode(text.replace(char::is_whitespace, "")).ok()
 }
 
 pub fn hex_dump(bytes: &[u8]) -> String {

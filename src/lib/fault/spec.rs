@@ -343,23 +343,9 @@ fn find_name(kind: &str, text: &str, names: &[&str]) -> Result<usize, String> {
     }
     let nearest = names.iter().min_by_key(|name| {
         let name = letters(name);
-        let distance = edit_distance(wanted.as_bytes(), name.as_bytes());
+        let distance = strsim::levenshtein(&wanted, &name);
         // A typo comes first, and then a name of which the text is a part.
         (distance > 2, !name.contains(&wanted), distance)
     });
     Err(format!("unknown {kind} '{text}'; did you mean {}?", nearest.copied().unwrap_or_default()))
-}
-
-/// The Levenshtein distance.
-fn edit_distance(one: &[u8], other: &[u8]) -> usize {
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for a in one {
-        let mut diagonal = row[0];
-        row[0] += 1;
-        for (index, b) in other.iter().enumerate() {
-            let best = (diagonal + usize::from(a != b)).min(row[index] + 1).min(row[index + 1] + 1);
-            diagonal = std::mem::replace(&mut row[index + 1], best);
-        }
-    }
-    row[other.len()]
 }

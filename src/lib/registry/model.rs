@@ -163,7 +163,7 @@ pub(super) fn has_encryption_rule(object: &Value) -> bool {
 
 impl fmt::Display for Guid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hex = format!("{:032x}", u128::from_be_bytes(self.0));
+        let hex = hex::encode(self.0);
         write!(f, "{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
     }
 }
@@ -172,12 +172,10 @@ impl FromStr for Guid {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Guid, String> {
-        let hex = text.replace('-', "");
-        let has_32_digits = hex.len() == 32 && !hex.starts_with('+');
-        match u128::from_str_radix(&hex, 16) {
-            Ok(number) if has_32_digits => Ok(Guid(number.to_be_bytes())),
-            _ => Err(format!("invalid GUID '{text}': expected a UUID")),
-        }
+        let mut bytes = [0; 16];
+        hex::decode_to_slice(text.replace('-', ""), &mut bytes)
+            .map_err(|_| format!("invalid GUID '{text}': expected a UUID"))?;
+        Ok(Guid(bytes))
     }
 }
 

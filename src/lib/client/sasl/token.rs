@@ -220,18 +220,11 @@ fn validate(text: &str, from: &str) -> Result<Password, ClientError> {
 
 /// Encodes a parameter of the grant, if the config asks for that.
 fn encoded(oauth: &OAuthConfig, text: &str) -> String {
-    if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() }
-}
-
-fn form_encoded(text: &str) -> String {
-    let encoded = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) => {
-            char::from(byte).to_string()
-        }
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encoded).collect()
+    if oauth.is_url_encoded {
+        form_urlencoded::byte_serialize(text.as_bytes()).collect()
+    } else {
+        text.to_owned()
+    }
 }
 
 /// Truncates and escapes a server's text for use in an error.

@@ -142,7 +142,7 @@ impl QueryConnection {
 /// behind.
 pub fn topic_name(secret: &str) -> String {
     let digest = Sha256::digest(format!("probe:{secret}"));
-    digest.iter().take(8).fold("klog-probe-".to_owned(), |name, byte| format!("{name}{byte:02x}"))
+    format!("klog-probe-{}", hex::encode(&digest[..8]))
 }
 
 /// Opens a short-lived client connection. `time_limit` applies to connecting and to each request,

@@ -590,7 +590,7 @@ fn lock_directory(path: &Path) -> Result<Option<File>, TryLockError> {
 pub fn random_secret() -> io::Result<String> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(io::Error::other)?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(bytes))
 }
 
 /// Whether klog writes a file of this name in a cluster's directory, including temporary files and

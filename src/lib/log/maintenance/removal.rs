@@ -79,7 +79,7 @@ fn rename_uniquely(dir: &Path, suffix: &str) -> Result<PathBuf, LogError> {
 pub(super) fn unique_sibling(dir: &Path, suffix: &str) -> io::Result<PathBuf> {
     let mut random = [0; 16];
     crate::host::random::try_fill(&mut random).map_err(io::Error::other)?;
-    let unique: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+    let unique = hex::encode(random);
     let mut name = dir.file_name().unwrap_or_default().to_string_lossy().into_owned();
     name.truncate(255 - ".-".len() - unique.len() - suffix.len());
     Ok(dir.with_file_name(format!("{name}.{unique}-{suffix}")))

@@ -226,9 +226,13 @@ fn write_float(value: impl Into<f64> + serde::Serialize + Copy, out: &mut Vec<u8
     }
 }
 
+fn hex_digits(byte: u8) -> [u8; 2] {
+    let mut digits = [0; 2];
+    hex::encode_to_slice([byte], &mut digits).expect("a byte has two digits");
+    digits
+}
+
 fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), Failure> {
-    let hex =
-        |byte: u8| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)]);
     match binary {
         // One character per byte, as in Avro's JSON encoding. The encoder could not tell Base64
         // from that.
@@ -238,7 +242,7 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
                 match byte {
                     b'"' | b'\\' => out.extend([b'\\', byte]),
                     b' '..=b'~' => out.push(byte),
-                    _ => out.extend(b"\\u00".iter().chain(&hex(byte))),
+                    _ => out.extend(b"\\u00".iter().chain(&hex_digits(byte))),
                 }
             }
             out.push(b'"');
@@ -255,7 +259,7 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
                 if matches!(at, 4 | 6 | 8 | 10) {
                     out.push(b'-');
                 }
-                out.extend(hex(*byte));
+                out.extend(hex_digits(*byte));
             }
             out.push(b'"');
         }

@@ -531,10 +531,9 @@ fn readable(logical: Binary, size: Option<usize>, json: &Json) -> Option<Vec<u8>
             write_long(decimal.scale().into(), &mut bytes);
         }
         Binary::Uuid => {
-            let text = json.as_str().filter(|text| {
-                text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && !text.starts_with('+')
-            })?;
-            bytes.extend(u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes());
+            let text =
+                json.as_str().filter(|text| text.split('-').map(str::len).eq([8, 4, 4, 4, 12]))?;
+            bytes.extend(hex::decode(text.replace('-', "")).ok()?);
         }
         Binary::Duration if json.members().len() != DURATION_PARTS.len() => return None,
         Binary::Duration => {

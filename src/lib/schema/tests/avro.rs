@@ -91,10 +91,7 @@ fn payloads_print_as_plain_json() {
         ("`int`", "800100", "64: expected a payload of 2 bytes, found 3 bytes"),
     ];
     check(&rows, |schema, hex| {
-        let payload: Vec<u8> = (0..hex.len())
-            .step_by(2)
-            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex"))
-            .collect();
+        let payload = hex::decode(hex).expect("hex");
         decoded(&avro(schema), &payload)
     });
 }

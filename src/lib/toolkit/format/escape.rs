@@ -35,13 +35,10 @@ pub(super) fn escape(text: &str) -> Result<(u8, &str), String> {
         Some('0') => 0,
         Some('\\') => b'\\',
         Some('x') => {
-            let digits = text
-                .get(1..3)
-                .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-            let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-            return byte
-                .map(|byte| (byte, &text[3..]))
-                .ok_or_else(|| r"\x without two hex digits".to_owned());
+            let mut byte = [0];
+            hex::decode_to_slice(text.get(1..3).unwrap_or_default(), &mut byte)
+                .map_err(|_| r"\x without two hex digits".to_owned())?;
+            return Ok((byte[0], &text[3..]));
         }
         Some(other) => return Err(format!(r"unknown escape \{other}")),
     };

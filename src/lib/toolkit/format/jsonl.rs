@@ -177,7 +177,6 @@ pub(super) fn write_string(out: &mut Vec<u8>, text: &str) {
 
 /// Appends the content of a JSON string.
 pub(super) fn write_escaped(out: &mut Vec<u8>, mut bytes: &[u8]) {
-    const HEX: &[u8; 16] = b"0123456789abcdef";
     loop {
         let (plain, rest) = bytes.split_at(json::unescaped_len(bytes));
         out.extend_from_slice(plain);
@@ -191,11 +190,17 @@ pub(super) fn write_escaped(out: &mut Vec<u8>, mut bytes: &[u8]) {
             b'\t' => out.extend_from_slice(b"\\t"),
             control => {
                 out.extend_from_slice(b"\\u00");
-                out.push(HEX[usize::from(control >> 4)]);
-                out.push(HEX[usize::from(control & 15)]);
+                write_hex(out, &[control]);
             }
         }
     }
+}
+
+/// Appends two lowercase hex digits for each byte.
+pub(super) fn write_hex(out: &mut Vec<u8>, bytes: &[u8]) {
+    let start = out.len();
+    out.resize(start + 2 * bytes.len(), 0);
+    hex::encode_to_slice(bytes, &mut out[start..]).expect("each byte has room for two digits");
 }
 
 /// Appends a number in decimal digits.

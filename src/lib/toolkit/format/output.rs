@@ -5,7 +5,7 @@ use jiff::fmt::strtime;
 use jiff::tz::TimeZone;
 
 use super::escape;
-use super::jsonl::{write_base64, write_number, write_string};
+use super::jsonl::{write_base64, write_hex, write_number, write_string};
 use super::record::RecordView;
 use super::terminal::Rendering;
 use super::time::{format_time, to_timestamp};
@@ -246,12 +246,6 @@ fn too_large(pieces: &[Piece], view: &RecordView<'_>) -> Option<(i64, i64)> {
         | Piece::Attribute(_)
         | Piece::Headers(None) => None,
     })
-}
-
-fn write_hex(out: &mut Vec<u8>, bytes: &[u8]) {
-    for byte in bytes {
-        out.extend_from_slice(format!("{byte:02x}").as_bytes());
-    }
 }
 
 impl BytesField {

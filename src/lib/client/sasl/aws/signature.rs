@@ -42,12 +42,12 @@ pub fn presign(
     let request = format!(
         "GET\n/\n{}\nhost:{host}\n\nhost\n{}",
         query(&parameters),
-        hex(&Sha256::digest(b""))
+        hex::encode(Sha256::digest(b""))
     );
-    let message = format!("{ALGORITHM}\n{time}\n{scope}\n{}", hex(&Sha256::digest(request)));
+    let message = format!("{ALGORITHM}\n{time}\n{scope}\n{}", hex::encode(Sha256::digest(request)));
     let secret = format!("AWS4{}", credentials.secret_access_key.reveal()).into_bytes();
     let key = scope_parts.iter().fold(secret, |key, part| hmac(&key, part));
-    parameters.push(("X-Amz-Signature", hex(&hmac(&key, &message))));
+    parameters.push(("X-Amz-Signature", hex::encode(hmac(&key, &message))));
     parameters
 }
 
@@ -63,8 +63,4 @@ pub fn encode(value: &str) -> String {
 fn hmac(key: &[u8], message: &str) -> Vec<u8> {
     let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.chain_update(message).finalize().into_bytes().to_vec()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -464,17 +464,9 @@ fn decode(bytes: &[u8], coding: Coding) -> Result<Option<Cow<'_, [u8]>>, String>
             .decode(bytes)
             .map(|bytes| Some(Cow::Owned(bytes)))
             .map_err(|error| format!("{:?}: {error}", shown())),
-        Coding::Hex => {
-            let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
-            let pairs = bytes.chunks(2).map(|pair| match pair {
-                [high, low] => Some(digit(*high)? << 4 | digit(*low)?),
-                _ => None,
-            });
-            let decoded: Option<Vec<u8>> = pairs.collect();
-            decoded
-                .map(|bytes| Some(Cow::Owned(bytes)))
-                .ok_or_else(|| format!("{:?} is not hex", shown()))
-        }
+        Coding::Hex => hex::decode(bytes)
+            .map(|bytes| Some(Cow::Owned(bytes)))
+            .map_err(|_| format!("{:?} is not hex", shown())),
         Coding::Json => {
             let json: &RawValue =
                 serde_json::from_slice(bytes).map_err(|error| format!("{:?}: {error}", shown()))?;
