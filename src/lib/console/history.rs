@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use super::error::Warnings;
-use super::{Console, lock, topology};
-use crate::client::{ClientError, Topics};
-use crate::toolkit::groups;
+use super::sampler::{Sample, Sampler, TopicFilter};
+use super::{Console, lock};
+use crate::toolkit::offsets::BEST_EFFORT_TIMEOUT;
 use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// How long samples are kept, and how long sampling continues after the last request.
@@ -32,7 +31,7 @@ pub struct Samples {
     /// The growth of the leader replicas in bytes per second, excluding internal topics.
     pub bytes: Series,
     pub lag: BTreeMap<String, Series>,
-    pub partitions: BTreeMap<TopicPartition, PartitionSample>,
+    pub partitions: BTreeMap<TopicPartition, PartitionCounters>,
     pub broker_sizes: BTreeMap<BrokerId, i64>,
     /// The last log end offset that a page saw, to show where an unreachable replica stopped.
     pub log_ends: BTreeMap<(TopicName, Option<TopicId>), ReplicaOffsets>,
@@ -41,7 +40,7 @@ pub struct Samples {
 pub type ReplicaOffsets = BTreeMap<(PartitionIndex, BrokerId), i64>;
 
 #[derive(Clone, Copy, Default)]
-pub struct PartitionSample {
+pub struct PartitionCounters {
     pub end: Counter,
     pub size: Counter,
 }
@@ -73,6 +72,63 @@ impl History {
             + samples.partitions.len() / PARTITIONS_PER_SECOND
             + samples.lag.len() / GROUPS_PER_SECOND;
         Duration::from_secs(seconds.min(PERIOD_SECONDS_MAX) as u64)
+    }
+}
+
+impl Samples {
+    /// Adds a sample whose partition leaders were queried at `now`.
+    fn record(&mut self, now: Instant, sample: Sample) {
+        // Without metadata, every topic would appear to be deleted.
+        if sample.brokers.is_empty() {
+            return;
+        }
+        self.forget_deleted(&sample);
+        self.record_partitions(now, &sample);
+        self.record_lag(&sample);
+        self.broker_sizes = sample.broker_sizes;
+    }
+
+    fn forget_deleted(&mut self, sample: &Sample) {
+        let info = |name: &TopicName| sample.topics.get(name).map(|topic| &topic.info);
+        self.partitions.retain(|tp, _| {
+            info(&tp.topic).is_some_and(|topic| topic.partition(tp.partition).is_some())
+        });
+        self.log_ends.retain(|(name, id), _| info(name).is_some_and(|topic| topic.id == *id));
+    }
+
+    fn record_partitions(&mut self, now: Instant, sample: &Sample) {
+        let mut records = None;
+        let mut bytes = None;
+        let add = |total: Option<f64>, rate: Option<f64>| {
+            rate.map(|rate| rate + total.unwrap_or(0.0)).or(total)
+        };
+        for topic in sample.topics.values() {
+            for (partition, reading) in topic.info.partitions.iter().zip(&topic.partitions) {
+                let counters = self.partitions.entry(topic.info.tp(partition)).or_default();
+                counters.end.update(now, reading.end());
+                counters.size.update(now, reading.bytes);
+                if !topic.info.internal {
+                    records = add(records, counters.end.rate);
+                    bytes = add(bytes, counters.size.rate);
+                }
+            }
+        }
+        self.records.push(records);
+        self.bytes.push(bytes);
+    }
+
+    fn record_lag(&mut self, sample: &Sample) {
+        // A group that is not listed keeps its samples, because its coordinator may be failing
+        // over.
+        self.lag.retain(|_, series| series.0.back().is_some_and(|(at, _)| at.elapsed() < WINDOW));
+        for (name, group) in &sample.groups {
+            // Without the group's members, its lag may be incomplete.
+            if group.state.is_none() {
+                continue;
+            }
+            let lag = group.lag.value().map(|lag| lag as f64);
+            self.lag.entry(name.clone()).or_default().push(lag);
+        }
     }
 }
 
@@ -112,82 +168,19 @@ impl Series {
 
 pub async fn sample_while_viewed(console: Arc<Console>) {
     let mut viewed = console.history.viewed.subscribe();
+    let mut sampler = None;
     while viewed.wait_for(|at| at.is_some_and(|at| at.elapsed() < WINDOW)).await.is_ok() {
-        // A failed sample is omitted. Pages report the errors of their own requests.
-        let _ = tokio::join!(Box::pin(sample_partitions(&console)), Box::pin(sample_lag(&console)));
+        // Failures are ignored. Pages report the errors of their own requests.
+        if let Ok(client) = console.client().await {
+            let sampler = sampler.get_or_insert_with(|| {
+                let all_topics = TopicFilter { patterns: Vec::new(), internal: true };
+                Sampler::new(client.clone(), all_topics, None).within(BEST_EFFORT_TIMEOUT)
+            });
+            let sample = sampler.sample().await;
+            console.history.samples().record(sampler.instant_of(&sample), sample);
+        }
         tokio::time::sleep(console.history.period()).await;
     }
-}
-
-async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
-    let client = console.client().await?;
-    let cluster = client.metadata(Topics::All).await?;
-    let now = Instant::now();
-    let admin = topology::best_effort(client);
-    let (watermarks, dirs) = tokio::join!(
-        topology::watermarks(client, &Vec::from_iter(cluster.topics.values())),
-        admin.describe_log_dirs()
-    );
-    let (dirs, _) = dirs.unwrap_or_default();
-
-    let mut samples = console.history.samples();
-    samples.partitions.retain(|tp, _| cluster.partition(tp).is_some());
-    samples
-        .log_ends
-        .retain(|(name, id), _| cluster.topics.get(name).is_some_and(|topic| topic.id == *id));
-    samples.broker_sizes.clear();
-    let mut sizes = BTreeMap::new();
-    for dir in &dirs {
-        *samples.broker_sizes.entry(dir.broker).or_default() +=
-            dir.partitions.iter().map(|replica| replica.bytes).sum::<i64>();
-        sizes.extend(
-            dir.partitions.iter().map(|replica| ((Some(dir.broker), &replica.tp), replica.bytes)),
-        );
-    }
-
-    let mut records = None;
-    let mut bytes = None;
-    let add = |total: Option<f64>, rate: Option<f64>| {
-        rate.map(|rate| rate + total.unwrap_or(0.0)).or(total)
-    };
-    for topic in cluster.topics.values() {
-        for partition in &topic.partitions {
-            let tp = topic.tp(partition);
-            let sample = samples.partitions.entry(tp.clone()).or_default();
-            sample.end.update(now, watermarks.of(&tp).map(|(_, end)| end.get()));
-            sample.size.update(now, sizes.get(&(partition.leader, &tp)).copied());
-            if !topic.internal {
-                records = add(records, sample.end.rate);
-                bytes = add(bytes, sample.size.rate);
-            }
-        }
-    }
-
-    samples.records.push(records);
-    samples.bytes.push(bytes);
-    Ok(())
-}
-
-async fn sample_lag(console: &Console) -> Result<(), ClientError> {
-    let client = console.client().await?;
-    let admin = topology::best_effort(client);
-    let names: Vec<String> =
-        admin.list_groups().await?.0.into_iter().map(|listing| listing.group).collect();
-    let described = groups::describe(&admin, &names).await;
-    let states: Vec<_> = described.iter().filter_map(|(_, state)| state.as_ref().ok()).collect();
-    let lags = groups::fetch_lags(client, &states, &Warnings::default()).await?;
-
-    let mut samples = console.history.samples();
-    // A group that is not listed keeps its samples, because its coordinator may be failing over.
-    samples.lag.retain(|_, series| series.0.back().is_some_and(|(at, _)| at.elapsed() < WINDOW));
-    for state in states {
-        samples
-            .lag
-            .entry(state.info.group.clone())
-            .or_default()
-            .push(state.total_lag(&lags).value().map(|lag| lag as f64));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

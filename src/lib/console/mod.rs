@@ -11,6 +11,7 @@ mod payload;
 mod public_url;
 mod render;
 mod request;
+pub mod sampler;
 mod scan;
 mod table;
 mod topology;

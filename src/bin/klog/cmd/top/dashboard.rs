@@ -1,103 +1,16 @@
 //! Computes what `klog top` shows from two samples: rates, totals and row order. It does no I/O.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klog::client::TopicInfo;
-use klog::cluster::{NodeStatus, Partitions, Role, Status};
+use klog::cluster::{NodeStatus, Partitions, Role};
+use klog::console::sampler::{GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample};
 use klog::toolkit::lag::TotalLag;
-use klog::types::{BrokerId, Offset, OrderBy as _, TopicName, TopicPartition};
+use klog::types::{BrokerId, Offset, OrderBy as _, TopicPartition};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cmd::cluster::status::state_of;
 use crate::output::report::{count_of, format_size, list_of, or_dash};
-
-/// The state of a cluster at one moment, as far as its brokers responded.
-#[derive(Clone, Debug, Default)]
-pub struct Sample {
-    /// When the partition leaders were queried, relative to the sampler's start. Healthy leaders
-    /// respond at once, even if the sample then waits for others.
-    pub at: Duration,
-    /// When the group coordinators were queried.
-    pub groups_at: Duration,
-    pub controller: Option<BrokerId>,
-    /// The address of each broker.
-    pub brokers: BTreeMap<BrokerId, String>,
-    /// The replica counts of each broker.
-    pub counts: BTreeMap<BrokerId, ReplicaCounts>,
-    /// The numbers of all, under-replicated and offline partitions.
-    pub partitions: Partitions,
-    /// The topics that match the filter.
-    pub topics: BTreeMap<TopicName, TopicSample>,
-    pub groups: BTreeMap<String, GroupSample>,
-    /// The node status, for a local cluster.
-    pub local: Option<Status>,
-    /// The errors of failed requests.
-    pub problems: Vec<String>,
-}
-
-/// The numbers of partitions on one broker.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReplicaCounts {
-    /// The partitions that it leads.
-    pub led: usize,
-    /// Its replicas in the ISR.
-    pub synced: usize,
-    /// All of its replicas.
-    pub all: usize,
-}
-
-#[derive(Clone, Debug)]
-pub struct TopicSample {
-    pub info: TopicInfo,
-    /// One entry for each partition in `info`, in the same order.
-    pub partitions: Vec<PartitionSample>,
-}
-
-impl TopicSample {
-    /// Returns whether every partition with a leader has a value for `field`. A leaderless
-    /// partition cannot grow, but one whose leader did not respond can.
-    fn is_complete(&self, field: fn(&PartitionSample) -> Option<i64>) -> bool {
-        self.partitions
-            .iter()
-            .zip(&self.info.partitions)
-            .all(|(sample, partition)| field(sample).is_some() || partition.leader.is_none())
-    }
-
-    /// Returns whether records were deleted since `before`. The change in size then does not
-    /// measure the appended bytes.
-    fn has_shrunk(&self, before: Option<&TopicSample>) -> bool {
-        let shrank = |(old, now): (&PartitionSample, &PartitionSample)| {
-            let has_moved =
-                old.offsets.zip(now.offsets).is_some_and(|((old, _), (now, _))| old < now);
-            has_moved || old.bytes.zip(now.bytes).is_some_and(|(old, now)| now < old)
-        };
-        before.is_some_and(|before| {
-            before.info.id == self.info.id
-                && before.partitions.iter().zip(&self.partitions).any(shrank)
-        })
-    }
-}
-
-/// The offsets and size of a partition, as far as they are known.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PartitionSample {
-    /// The log start and end offsets.
-    pub offsets: Option<(Offset, Offset)>,
-    /// The size on the leader's disk.
-    pub bytes: Option<i64>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupSample {
-    /// `None` if the coordinator did not respond.
-    pub state: Option<String>,
-    pub members: Option<usize>,
-    pub lag: TotalLag,
-    /// The committed offsets, from which the consumption rate is computed.
-    pub committed: BTreeMap<TopicPartition, Offset>,
-}
 
 /// The contents of the screen or snapshot.
 #[derive(Clone, Debug, Default)]
@@ -398,12 +311,6 @@ impl NodeRow {
     }
 }
 
-impl PartitionSample {
-    fn end(&self) -> Option<i64> {
-        self.offsets.map(|(_, end)| end.get())
-    }
-}
-
 impl TopicRow {
     fn new(before: Option<&TopicSample>, now: &TopicSample, seconds: Option<f64>) -> TopicRow {
         // A recreated topic has no relation to the earlier sample.
@@ -534,8 +441,8 @@ fn format_byte_rate(rate: Option<f64>) -> String {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 pub mod tests {
-    use klog::client::PartitionInfo;
-    use klog::types::PartitionIndex;
+    use klog::client::{PartitionInfo, TopicInfo};
+    use klog::types::{PartitionIndex, TopicName};
 
     use super::*;
 
@@ -592,6 +499,7 @@ pub mod tests {
             groups_at: Duration::from_secs(seconds),
             controller: Some(id(2)),
             brokers: [(id(1), "h:1".to_owned()), (id(2), "h:2".to_owned())].into(),
+            broker_sizes: Default::default(),
             counts: [(id(1), ReplicaCounts { led: 1, synced: 1, all: 1 })].into(),
             partitions: Partitions { all_count: topics.len(), ..Partitions::default() },
             topics: topics.into_iter().collect(),

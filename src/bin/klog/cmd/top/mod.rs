@@ -5,7 +5,6 @@
 mod dashboard;
 mod draw;
 mod keys;
-mod sampler;
 mod view;
 
 use std::time::{Duration, Instant};
@@ -14,6 +13,7 @@ use futures_util::FutureExt as _;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
 use klog::console::browse::{Browser, Formats};
+use klog::console::sampler::{Sample, Sampler, TopicFilter};
 use klog::types::{BrokerId, TopicName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -29,10 +29,9 @@ use crate::output::Output;
 use crate::process::signals::Shutdown;
 use crate::session::{self, Session};
 use dashboard::{
-    Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, Sample, TOPIC_HEADERS, TopicRow,
+    Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, TOPIC_HEADERS, TopicRow,
 };
 use keys::{Action, NodeAction};
-use sampler::{Sampler, TopicFilter};
 use view::{Focus, View};
 
 /// Over a shorter interval, rates would be mostly measurement noise.
@@ -121,14 +120,8 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
         selector.find(&session, filter.internal)?.1
     };
 
-    let client = session.client.clone();
-    let sampler = Sampler {
-        home: find_local_cluster(&client),
-        client,
-        filter,
-        started: Instant::now(),
-        groups: Default::default(),
-    };
+    let home = find_local_cluster(&session.client);
+    let sampler = Sampler::new(session.client.clone(), filter, home);
     let result = if live {
         let mut config = session.client.config().clone();
         browse::lengthen_timeouts(&mut config);
@@ -224,7 +217,7 @@ async fn watch(
     browser: anyhow::Result<Browser>,
     out: Output,
 ) -> anyhow::Result<()> {
-    let home = sampler.home.clone();
+    let home = sampler.home().cloned();
     let mut view = View { has_node_actions: home.is_some(), ..View::default() };
     let mut screen = Screen::open(out)?;
 
