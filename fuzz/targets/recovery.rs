@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klog::config::{Layers, Settings, TopicConfig};
-use klog::log::{Log, LogConfig, OpenAs, Shutdown, validate};
+use klog::log::{Log, LogConfig, RecoveryParams, Shutdown, validate};
 use klog::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
 use klog::wire::records::{BatchBuilder, BatchOptions};
 
@@ -26,7 +26,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         topic: TopicName::new("t").expect("a name"),
         partition: PartitionIndex::new(0).expect("a number"),
     };
-    let opened = OpenAs::after(Shutdown::PowerLost);
+    let opened = RecoveryParams::after(Shutdown::PowerLost);
     let now = WallMs(1_700_000_000_000);
     let Ok(mut log) =
         Log::open(partition_dir, tp, Uuid::from_random([7; 16]), Arc::clone(&config), opened, now)

@@ -25,8 +25,8 @@ use super::reply::{Close, Reply, Responder, close_connection};
 
 pub use intercept::Interception;
 
-/// Each row is `ApiKey module MIN..=MAX;`. The advertised versions and the routing come from the same
-/// row, so they cannot disagree.
+/// Each row is `ApiKey module MIN..=MAX;`. The advertised versions and the routing come from the
+/// same row, so they cannot disagree.
 ///
 /// An `inline` handler has `fn begin`, which returns a [`Reply`]. Any other has `async fn handle`,
 /// which returns the response; a value after the versions is passed to it as an extra argument.
@@ -44,7 +44,11 @@ macro_rules! served {
                 min_version: $inline_min,
                 max_version: $inline_max,
             },)*
-            $(ResponseApiKey { api_key: ApiKey::$name as i16, min_version: $min, max_version: $max },)*
+            $(ResponseApiKey {
+                api_key: ApiKey::$name as i16,
+                min_version: $min,
+                max_version: $max,
+            },)*
         )*];
 
         fn call_handler(

@@ -314,7 +314,8 @@ apis! {
         30009 MaintainLogs k30009_maintain_logs MaintainLogsRequest MaintainLogsResponse;
         30012 DescribeLogs k30012_describe_logs DescribeLogsRequest DescribeLogsResponse;
         30020 QuorumReport k30020_quorum_report QuorumReportRequest QuorumReportResponse;
-        30030 DescribeFetches k30030_describe_fetches DescribeFetchesRequest DescribeFetchesResponse;
+        30030 DescribeFetches k30030_describe_fetches
+            DescribeFetchesRequest DescribeFetchesResponse;
     }
 }
 

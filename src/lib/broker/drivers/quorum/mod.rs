@@ -38,7 +38,7 @@ mod voters;
 pub use applier::Publisher;
 pub use client::ControllerClient;
 pub use control_handler::handle_control;
-pub use controller::{BrokerHeartbeat, Controller, HeartbeatReply};
+pub use controller::Controller;
 pub use driver::Unavailable;
 pub(crate) use elections::Elections;
 pub use health::HealthCheck;

@@ -313,7 +313,7 @@ impl Peers {
     /// connection.
     ///
     /// A node closes the connection if it does not know the API, so an API that klog 0.1.0 lacks
-    /// must use [`Peers::call_dedicated`].
+    /// must use `call_dedicated`.
     pub async fn call<R: Request>(
         &self,
         to: BrokerId,
