@@ -31,7 +31,7 @@ pub use api::context::Context;
 pub use api::node::Node;
 pub use config::listeners::{ListenerConfig, ListenerError, is_controllers};
 pub use config::protocol_map::protocol_of;
-pub use config::{Advertised, ClusterConfig, FirstUser, ServerConfig};
+pub use config::{ClusterConfig, FirstUser, ServerConfig};
 pub use drivers::groups::GroupCoordinators;
 pub(crate) use drivers::quorum::StoredMetadata;
 pub use drivers::quorum::{Members, QuorumHandle, Role};

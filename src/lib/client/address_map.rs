@@ -2,15 +2,17 @@
 //! a map if one is missing.
 
 use std::collections::BTreeMap;
-use std::net::Ipv6Addr;
 
 use super::{BrokerInfo, Cluster, ConfigError, ConnectProperty};
 use crate::config::items;
+use crate::types::{HostPort, join_host_port, split_host_port, with_brackets};
 
 /// The first of the local ports that a suggestion assigns to brokers.
 const SUGGESTED_PORT: usize = 19092;
 /// Once these are mapped, the next error suggests entries for more brokers.
 const SUGGESTED_ENTRIES_MAX: usize = 12;
+/// The port of an address that names none. An entry then matches every port, or keeps the port.
+const NO_PORT: u16 = 0;
 
 /// The entries of `address.map`.
 #[derive(Clone, Debug, Default)]
@@ -29,13 +31,6 @@ struct Entry {
     reachable: HostPort,
 }
 
-/// A lowercase host, with the brackets of an IPv6 address, and an optional port.
-#[derive(Clone, Debug)]
-pub(super) struct HostPort {
-    pub host: String,
-    pub port: Option<u16>,
-}
-
 impl AddressMap {
     /// Adds comma-separated entries, or removes all if `list` is empty. Returns `None`, and changes
     /// nothing, if an entry is invalid.
@@ -51,13 +46,14 @@ impl AddressMap {
     /// Returns the replacement of `address` (`host:port`). The most specific entry applies, and of
     /// equal ones the last.
     pub fn get(&self, address: &str) -> Option<String> {
-        let address = HostPort::parse(address)?;
+        let address = parse_address(address)?;
         let specificity = |entry: &&Entry| {
-            (!entry.is_wildcard, entry.advertised.host.len(), entry.advertised.port.is_some())
+            (!entry.is_wildcard, entry.advertised.host.len(), entry.advertised.port != NO_PORT)
         };
         let Entry { reachable, .. } =
             self.entries.iter().filter(|entry| entry.matches(&address)).max_by_key(specificity)?;
-        Some(format!("{}:{}", reachable.host, reachable.port.or(address.port)?))
+        let port = [reachable.port, address.port].into_iter().find(|port| *port != NO_PORT)?;
+        Some(join_host_port(&reachable.host, port))
     }
 
     /// Fails if the map sends two brokers to one address. One of them would receive the other's
@@ -106,9 +102,9 @@ impl AddressMap {
         }
 
         let bootstrap = self.apply(reached.first()?);
-        let host = HostPort::parse(&bootstrap)?.host;
+        let host = parse_address(&bootstrap)?.host;
         let port = |broker: &BrokerInfo| {
-            HostPort::parse(&broker.address).and_then(|address| address.port).unwrap_or_default()
+            parse_address(&broker.address).map_or(NO_PORT, |address| address.port)
         };
         // Brokers with distinct ports usually share a host, as containers do.
         let share_a_host = brokers
@@ -117,7 +113,7 @@ impl AddressMap {
         let flag = |(index, broker): (usize, &&BrokerInfo)| {
             let entry = match (brokers.len(), share_a_host) {
                 (1, _) => format!("{}={bootstrap}", broker.address),
-                (_, true) => format!("{}={host}:{}", broker.address, port(broker)),
+                (_, true) => format!("{}={}", broker.address, join_host_port(&host, port(broker))),
                 (_, false) => format!("{}=localhost:{}", broker.address, SUGGESTED_PORT + index),
             };
             if entry.contains('[') {
@@ -128,7 +124,7 @@ impl AddressMap {
         };
 
         // The address comes from the broker, and the user may paste the flags into a shell.
-        let valid = unmapped().filter(|(_, broker)| HostPort::parse(&broker.address).is_some());
+        let valid = unmapped().filter(|(_, broker)| parse_address(&broker.address).is_some());
         let flags: String = valid.take(SUGGESTED_ENTRIES_MAX).map(flag).collect();
         let action = if share_a_host {
             "try"
@@ -152,8 +148,8 @@ impl Entry {
     fn parse(text: &str) -> Option<Entry> {
         let (advertised, reachable) = text.split_once('=')?;
         let suffix = advertised.strip_prefix('*');
-        let advertised = HostPort::parse(suffix.unwrap_or(advertised))?;
-        let reachable = HostPort::parse(reachable)?;
+        let advertised = parse_address(suffix.unwrap_or(advertised))?;
+        let reachable = parse_address(reachable)?;
         let has_hosts =
             (suffix.is_some() || !advertised.host.is_empty()) && !reachable.host.is_empty();
         has_hosts.then_some(Entry { is_wildcard: suffix.is_some(), advertised, reachable })
@@ -161,40 +157,25 @@ impl Entry {
 
     fn matches(&self, address: &HostPort) -> bool {
         let HostPort { host, port } = &self.advertised;
-        let is_host =
-            if self.is_wildcard { address.host.ends_with(host) } else { address.host == *host };
-        is_host && (port.is_none() || *port == address.port)
+        let is_host = if self.is_wildcard {
+            // The brackets keep a suffix from matching a part of an IPv6 address.
+            with_brackets(&address.host).ends_with(&with_brackets(host))
+        } else {
+            address.host == *host
+        };
+        is_host && (*port == NO_PORT || *port == address.port)
     }
 }
 
-impl HostPort {
-    /// Parses `HOST[:PORT]`. The host may be empty.
-    pub fn parse(text: &str) -> Option<HostPort> {
-        let (host, port) = match text.rsplit_once(':') {
-            Some((host, port)) if !text.ends_with(']') => {
-                (host, Some(port.parse().ok().filter(|port| *port != 0)?))
-            }
-            Some(_) | None => (text, None),
-        };
-        let host = match host.strip_prefix('[') {
-            Some(rest) => format!("[{}]", rest.strip_suffix(']')?.parse::<Ipv6Addr>().ok()?),
-            None if host
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) =>
-            {
-                host.to_ascii_lowercase()
-            }
-            None => return None,
-        };
-        Some(HostPort { host, port })
-    }
+fn parse_address(text: &str) -> Option<HostPort> {
+    HostPort::parse_strict(text, NO_PORT)
 }
 
 /// Gives the names of the loopback address one spelling. A port forward usually listens on all of
 /// them.
 fn canonical(address: &str) -> String {
-    match address.rsplit_once(':') {
-        Some(("127.0.0.1" | "[::1]", port)) => format!("localhost:{port}"),
+    match split_host_port(address) {
+        Some(("127.0.0.1" | "::1", port)) => format!("localhost:{port}"),
         Some(_) | None => address.to_ascii_lowercase(),
     }
 }

@@ -3,9 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::metadata::address;
 use super::{Boxed, Client, ClientError, Target, Topics, lock};
-use crate::types::BrokerId;
+use crate::types::{BrokerId, join_host_port};
 use crate::wire::api::Request;
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 use crate::wire::error::ErrorCode;
@@ -63,13 +62,13 @@ impl Client {
             let (id, advertised, code, message) = match response.coordinators.into_iter().next() {
                 Some(found) => (
                     found.node_id,
-                    address(&found.host, found.port),
+                    join_host_port(&found.host, found.port),
                     found.error_code,
                     found.error_message,
                 ),
                 None => (
                     response.node_id,
-                    address(&response.host, response.port),
+                    join_host_port(&response.host, response.port),
                     response.error_code,
                     response.error_message,
                 ),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::types::{
     BrokerId, LeaderEpoch, OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
+    join_host_port,
 };
 use crate::wire::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
 use crate::wire::error::ErrorCode;
@@ -103,7 +104,11 @@ impl Cluster {
             let Some(id) = BrokerId::new(broker.node_id) else { continue };
             cluster.brokers.insert(
                 id,
-                BrokerInfo { id, address: address(&broker.host, broker.port), rack: broker.rack },
+                BrokerInfo {
+                    id,
+                    address: join_host_port(&broker.host, broker.port),
+                    rack: broker.rack,
+                },
             );
         }
 
@@ -266,11 +271,6 @@ fn partition_from_wire(partition: ResponsePartition) -> Option<PartitionInfo> {
     })
 }
 
-/// Formats `host:port`, with brackets around an IPv6 host.
-pub(crate) fn address(host: &str, port: i32) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -401,11 +401,5 @@ mod tests {
         let mut known = cluster(1, 5);
         known.merge(&Cluster::default(), true);
         assert!(known.topics.is_empty());
-    }
-
-    #[test]
-    fn ipv6_hosts_get_brackets() {
-        assert_eq!(address("h", 9), "h:9");
-        assert_eq!(address("::1", 9), "[::1]:9");
     }
 }

@@ -207,7 +207,7 @@ pub use security::{
     oauth_module_properties,
 };
 
-use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
+use crate::types::{BrokerId, HostPort, LeaderEpoch, TopicName, TopicPartition, join_host_port};
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
 use backoff::{backoff, exponential};
 pub(crate) use connection::Connection;
@@ -534,15 +534,11 @@ impl Client {
 /// adds port 9092 if there is none.
 pub fn with_port(server: &str) -> String {
     let server = server.rsplit_once("://").map_or(server, |(_, server)| server);
-    let has_port = server.rsplit_once(':').is_some_and(|(host, port)| {
-        port.parse::<u16>().is_ok()
-            && (!host.contains(':') || (host.starts_with('[') && host.ends_with(']')))
-    });
     let is_bare_ipv6 = !server.starts_with('[') && server.matches(':').count() > 1;
-    if has_port {
+    if is_bare_ipv6 {
+        join_host_port(server, 9092)
+    } else if HostPort::parse(server).is_some() {
         server.to_owned()
-    } else if is_bare_ipv6 {
-        format!("[{server}]:9092")
     } else {
         format!("{server}:9092")
     }

@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::ConnectFailure;
-use super::address_map::HostPort;
 use super::blocking::run_detached;
 use crate::host::net::TcpStream;
+use crate::types::HostPort;
 
 const VERSION: u8 = 5;
 const NO_AUTHENTICATION: u8 = 0;
@@ -38,9 +38,11 @@ impl SocksProxy {
     /// Parses `socks5://HOST[:PORT]`. curl's `socks5h://` means the same here.
     pub fn parse(url: &str) -> Option<SocksProxy> {
         let rest = url.strip_prefix("socks5://").or_else(|| url.strip_prefix("socks5h://"))?;
-        let HostPort { host, port } = HostPort::parse(rest.trim_end_matches('/'))?;
-        (!host.is_empty())
-            .then(|| SocksProxy { address: format!("{host}:{}", port.unwrap_or(DEFAULT_PORT)) })
+        let address = HostPort::parse_strict(rest.trim_end_matches('/'), DEFAULT_PORT)?;
+        if address.host.is_empty() {
+            return None;
+        }
+        Some(SocksProxy { address: address.to_string() })
     }
 
     /// Runs [`SocksProxy::handshake`] on an async socket. `timeout` limits each read and write.
@@ -106,13 +108,16 @@ fn greet(stream: &mut (impl Read + Write)) -> io::Result<()> {
 }
 
 fn connect_request(target: &str) -> Option<Vec<u8>> {
-    let HostPort { host, port } = HostPort::parse(target)?;
-    let address = match host.trim_matches(['[', ']']).parse() {
+    let HostPort { host, port } = HostPort::parse_strict(target, 0)?;
+    if port == 0 {
+        return None;
+    }
+    let address = match host.parse() {
         Ok(IpAddr::V4(ip)) => [&[IPV4], &ip.octets()[..]].concat(),
         Ok(IpAddr::V6(ip)) => [&[IPV6], &ip.octets()[..]].concat(),
         Err(_) => [&[HOST_NAME, u8::try_from(host.len()).ok()?], host.as_bytes()].concat(),
     };
-    Some([&[VERSION, CONNECT, 0], &address[..], &port?.to_be_bytes()].concat())
+    Some([&[VERSION, CONNECT, 0], &address[..], &port.to_be_bytes()].concat())
 }
 
 fn read_reply(stream: &mut dyn Read) -> io::Result<()> {

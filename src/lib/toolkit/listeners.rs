@@ -1,11 +1,11 @@
 //! Parses and validates listener and voter addresses in broker configs.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, UdpSocket};
+use std::net::UdpSocket;
 
 use crate::config::{Settings, items, items_of};
 use crate::toolkit::ToolError;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, HostPort, is_loopback, split_host_port};
 
 /// The addresses in `listeners` or `advertised.listeners`, each as `host:port`; the host may be
 /// empty.
@@ -90,15 +90,6 @@ impl Listeners {
     }
 }
 
-/// A parsed `HOST:PORT`.
-#[derive(Debug)]
-pub struct HostPort {
-    /// A host name or an IP address without brackets.
-    pub host: String,
-    /// The TCP port.
-    pub port: u16,
-}
-
 /// Validates a bind address: `HOST:PORT`, or `fd:N` for an inherited socket.
 pub fn parse_listen_address(value: &str) -> Result<String, String> {
     if value.starts_with("fd:") || parse_host_port(value).is_some() {
@@ -112,7 +103,7 @@ pub fn parse_listen_address(value: &str) -> Result<String, String> {
 pub fn parse_advertised_address(value: &str) -> Result<HostPort, String> {
     let advertised = parse_host_port(value)
         .ok_or_else(|| format!("invalid address '{value}': expected HOST:PORT"))?;
-    if advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
+    if advertised.is_wildcard() {
         return Err(format!(
             "cannot advertise the wildcard address '{value}': use a host name or address that \
              clients can reach"
@@ -121,15 +112,14 @@ pub fn parse_advertised_address(value: &str) -> Result<HostPort, String> {
     Ok(advertised)
 }
 
-/// Parses `HOST:PORT`. An IPv6 host may be in brackets.
+/// Parses `HOST:PORT`, and rejects a host that is empty, too long or part of a URL.
 pub fn parse_host_port(address: &str) -> Option<HostPort> {
     /// RFC 1035.
     const HOST_BYTES_MAX: usize = 253;
-    let (host, port) = address.rsplit_once(':')?;
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let is_host = (1..=HOST_BYTES_MAX).contains(&host.len())
-        && !host.contains(|c: char| c.is_whitespace() || "/@".contains(c));
-    Some(HostPort { host: is_host.then(|| host.to_owned())?, port: port.parse().ok()? })
+    let parsed = HostPort::parse(address)?;
+    let is_host = (1..=HOST_BYTES_MAX).contains(&parsed.host.len())
+        && !parsed.host.contains(|c: char| c.is_whitespace() || "/@".contains(c));
+    is_host.then_some(parsed)
 }
 
 /// Parses a voter list such as `1@host:port,2@host:port`.
@@ -139,14 +129,13 @@ pub fn parse_voters(value: &str) -> Result<BTreeMap<BrokerId, String>, String> {
         let parsed = peer.trim().split_once('@').and_then(|(id, address)| {
             Some((id.parse().ok().and_then(BrokerId::new)?, parse_host_port(address)?))
         });
-        let Some((id, HostPort { host, port })) = parsed else {
+        let Some((id, address)) = parsed else {
             return Err(format!("invalid peer '{peer}': expected ID@HOST:PORT"));
         };
-        let address =
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        if port == 0 && value.contains(',') {
+        if address.port == 0 && value.contains(',') {
             return Err(format!("invalid peer '{peer}': other nodes cannot connect to port 0"));
         }
+        let address = address.to_string();
         if peers.iter().any(|(other, known)| *other != id && *known == address) {
             return Err(format!("two nodes have the address {address}"));
         }
@@ -175,16 +164,13 @@ pub fn wildcard_host() -> &'static str {
     }
 }
 
-/// Returns the host of `HOST:PORT`, or `None` for an inherited socket.
+/// Returns the host of `HOST:PORT` without brackets, or `None` for an inherited socket.
 pub fn host_of(address: &str) -> Option<&str> {
-    address.rsplit_once(':').map(|(host, _)| host).filter(|host| *host != "fd")
+    split_host_port(address).map(|(host, _)| host).filter(|host| *host != "fd")
 }
 
-/// Returns whether the host is `localhost` or a loopback address.
-pub fn is_loopback(host: &str) -> bool {
-    host.trim_matches(['[', ']'])
-        .parse::<IpAddr>()
-        .map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+fn port_of(address: &str) -> Option<&str> {
+    split_host_port(address).map(|(_, port)| port)
 }
 
 /// Fails if `controller.quorum.bootstrap.servers` (KIP-853) names another node. Without a voter
@@ -202,10 +188,8 @@ pub fn check_standalone(
                     .iter()
                     .any(|(_, advertised)| host_of(advertised) == Some(host))
         };
-        let is_here = |own: &str| {
-            host_of(address).is_some_and(is_ours)
-                && own.rsplit(':').next() == address.rsplit(':').next()
-        };
+        let is_here =
+            |own: &str| host_of(address).is_some_and(is_ours) && port_of(own) == port_of(address);
         advertised.controller.as_deref() == Some(address)
             || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
     };

@@ -1,5 +1,5 @@
-//! Basic types that all modules share: offsets, epochs, ids, time, limits, file names, text
-//! decoding and replica placement.
+//! Basic types that all modules share: offsets, epochs, ids, addresses, time, limits, file names,
+//! text decoding and replica placement.
 
 pub mod files;
 pub mod limits;
@@ -21,7 +21,10 @@ mod voting;
 #[cfg(test)]
 pub mod script;
 
-pub(crate) use address::{host_addresses, host_identity};
+pub use address::HostPort;
+pub(crate) use address::{host_addresses, host_identity, with_brackets, without_brackets};
+#[doc(hidden)]
+pub use address::{is_loopback, join_host_port, split_host_port};
 #[doc(hidden)]
 pub use collections::{CollectMap, OrderBy};
 pub(crate) use fetch_order::FetchOrder;

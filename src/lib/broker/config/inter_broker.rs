@@ -1,10 +1,9 @@
 //! Configuration of TLS between nodes.
 
-use std::net::IpAddr;
-
 use super::ServerConfig;
 use super::protocol_map::protocol_of;
 use crate::config::{Settings, items_of};
+use crate::types::{is_loopback, split_host_port};
 
 /// The key that selects the [`TlsMode`].
 pub const TLS_MODE: &str = "inter.broker.tls.mode";
@@ -60,22 +59,20 @@ pub fn is_plaintext_by_omission(config: &ServerConfig) -> bool {
     // The address of an inherited socket is unknown here, but the voters have one.
     let mut internal = cluster.voters.values().chain([&cluster.internal_listen]);
     let is_on_network =
-        internal.any(|address| !address.starts_with("fd:") && !is_loopback(address));
+        internal.any(|address| !address.starts_with("fd:") && !is_on_loopback(address));
     let (encrypted, plain): (Vec<_>, Vec<_>) =
         config.listeners().into_iter().partition(|listener| has_tls(settings, &listener.name));
     is_on_network
         && !encrypted.is_empty()
-        && plain.iter().all(|listener| is_loopback(&listener.listen))
+        && plain.iter().all(|listener| is_on_loopback(&listener.listen))
 }
 
 fn has_tls(settings: &Settings, listener: &str) -> bool {
     protocol_of(settings, listener).to_ascii_uppercase().ends_with("SSL")
 }
 
-fn is_loopback(address: &str) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+fn is_on_loopback(address: &str) -> bool {
+    is_loopback(split_host_port(address).map_or(address, |(host, _)| host))
 }
 
 #[cfg(test)]

@@ -2,11 +2,11 @@
 
 use crate::access::{DeclaredUsers, PLAIN_MODULE};
 use crate::config::{self, JAAS, Settings, items_of};
-use crate::types::CollectMap as _;
+use crate::types::{CollectMap as _, HostPort};
 
+use super::ServerConfig;
 use super::inter_broker::{LISTENER_KEYS, PROTOCOL, TLS_MODE, TlsMode, is_plaintext_by_omission};
 use super::protocol_map::{PROTOCOL_MAP, protocol_of};
-use super::{Advertised, ServerConfig};
 
 pub const MECHANISMS: &str = "sasl.enabled.mechanisms";
 /// The mechanism prefixes that [`JAAS`] may have. If a misspelled prefix were ignored, PLAIN would
@@ -37,7 +37,7 @@ pub struct ListenerConfig {
     /// See [`ServerConfig::listen`].
     pub listen: String,
     /// See [`ServerConfig::advertise`].
-    pub advertise: Option<Advertised>,
+    pub advertise: Option<HostPort>,
 }
 
 /// An inconsistent listener configuration. A node refuses to start rather than run with less

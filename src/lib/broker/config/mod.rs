@@ -12,7 +12,7 @@ use crate::access::Password;
 use crate::client::peer::Secret;
 use crate::config::{BrokerConfig, Settings};
 use crate::os::memory_limit;
-use crate::types::BrokerId;
+use crate::types::{BrokerId, HostPort};
 
 use listeners::ListenerConfig;
 
@@ -29,11 +29,12 @@ use listeners::ListenerConfig;
 /// # Examples
 ///
 /// ```
-/// use klog::broker::{Advertised, ServerConfig};
+/// use klog::broker::ServerConfig;
+/// use klog::types::HostPort;
 ///
 /// let mut config = ServerConfig {
 ///     listen: "0.0.0.0:9092".into(),
-///     advertise: Some(Advertised { host: "broker.example.com".into(), port: 9092 }),
+///     advertise: Some(HostPort { host: "broker.example.com".into(), port: 9092 }),
 ///     data: "/var/lib/klog".into(),
 ///     ..ServerConfig::default()
 /// };
@@ -53,8 +54,9 @@ pub struct ServerConfig {
     /// 127.0.0.1 or 0.0.0.0 also serves `[::1]`, unless another listener names that address.
     pub listen: String,
     /// The address advertised to clients. By default, a single node advertises the address that
-    /// each client connected to, and a node in a cluster advertises its listen address.
-    pub advertise: Option<Advertised>,
+    /// each client connected to, and a node in a cluster advertises its listen address. Port 0
+    /// means the port that the listener is bound to.
+    pub advertise: Option<HostPort>,
     /// The name of the first listener; see [`ListenerConfig::name`]. By default the listener is
     /// named after its protocol: it uses TLS if `ssl.keystore.location` is set, and SASL if
     /// `sasl.enabled.mechanisms` is set.
@@ -110,15 +112,6 @@ impl ServerConfig {
     }
 }
 
-/// An address advertised to clients.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Advertised {
-    /// A host name or IP address.
-    pub host: String,
-    /// The port. 0 means the port that the listener is bound to.
-    pub port: u16,
-}
-
 /// The configuration of a node that is part of a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
@@ -138,9 +131,4 @@ pub struct FirstUser {
     pub name: String,
     /// The password.
     pub password: Password,
-}
-
-/// Formats `host:port`, with brackets around an IPv6 address.
-pub fn address_text(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::broker::api::authorization::check_not_locked_out;
 use crate::broker::api::node::Node;
-use crate::broker::config::{ServerConfig, address_text};
+use crate::broker::config::ServerConfig;
 use crate::broker::drivers::quorum::{self, BrokerEndpoints, QuorumHandle};
 use crate::broker::error::{PartitionsError, StartError};
 use crate::broker::net::accept::{Connections, accept};
@@ -28,6 +28,7 @@ use crate::broker::runtime::waker::WorkerWaker;
 use crate::host::{self, JoinSet};
 use crate::log::LogError;
 use crate::os::Acceptor;
+use crate::types::join_host_port;
 
 use sockets::{Sockets, reachable};
 
@@ -141,7 +142,7 @@ impl Server {
         let _waker = WorkerWaker::start(tokio::runtime::Handle::current()).map_err(no_thread)?;
         let reachable = reachable(&config, &addresses, internal.as_ref().map(Acceptor::address));
         let internal_address =
-            reachable.internal.as_ref().map(|(host, port)| address_text(host, *port));
+            reachable.internal.as_ref().map(|(host, port)| join_host_port(host, *port));
         let starting = Supervisor::default();
         let open = move || wiring::open(config, internal_address);
         let Some(opening) = starting.spawn_blocking("opening the data directory", open).await

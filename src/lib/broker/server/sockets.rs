@@ -1,20 +1,20 @@
 //! Binds the listeners and works out the addresses to advertise for them.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener};
 use std::os::fd::{AsRawFd as _, RawFd};
 
 use nix::sys::socket::listen;
 use tokio::net::lookup_host;
 
+use crate::broker::config::ServerConfig;
 use crate::broker::config::listeners::ListenerConfig;
-use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::drivers::quorum::BrokerEndpoints;
 use crate::broker::error::StartError;
 use crate::os::{
     Acceptor, accept_unpaced, bind_ipv6_loopback, bind_listener, inherited_listener, sys,
 };
-use crate::types::{CollectMap as _, OrderBy as _};
+use crate::types::{CollectMap as _, HostPort, OrderBy as _};
 
 /// The bound listeners of a node.
 pub struct Sockets {
@@ -84,7 +84,7 @@ pub fn reachable(
     addresses: &[SocketAddr],
     internal: Option<SocketAddr>,
 ) -> BrokerEndpoints {
-    let fixed = |advertise: Option<Advertised>| advertise.map(|fixed| (fixed.host, fixed.port));
+    let fixed = |address: Option<HostPort>| address.map(|fixed| (fixed.host, fixed.port));
     let (Some(cluster), Some(internal)) = (&config.cluster, internal) else {
         return BrokerEndpoints {
             advertised: fixed(config.advertise.clone()),
@@ -97,13 +97,13 @@ pub fn reachable(
     let named = cluster
         .voters
         .get(&config.node_id)
-        .and_then(|own| host_and_port(own))
-        .filter(|(host, _)| !is_wildcard(host));
+        .and_then(|own| HostPort::parse(own))
+        .filter(|own| !own.is_wildcard());
     let host_of = |address: SocketAddr| {
         if !address.ip().is_unspecified() {
             address.ip().to_canonical().to_string()
-        } else if let Some((host, _)) = &named {
-            host.clone()
+        } else if let Some(named) = &named {
+            named.host.clone()
         } else if !internal.ip().is_unspecified() {
             internal.ip().to_canonical().to_string()
         } else {
@@ -117,7 +117,9 @@ pub fn reachable(
     BrokerEndpoints {
         advertised: listeners.first().map(|(_, address)| address.clone()),
         listeners: listeners.into_iter().collect_map(),
-        internal: Some(named.clone().unwrap_or_else(|| (host_of(internal), internal.port()))),
+        internal: Some(
+            fixed(named.clone()).unwrap_or_else(|| (host_of(internal), internal.port())),
+        ),
     }
 }
 
@@ -138,7 +140,7 @@ impl Binder {
     async fn bind_client(
         &mut self,
         address_spec: &mut String,
-        advertise: &mut Option<Advertised>,
+        advertise: &mut Option<HostPort>,
     ) -> Result<Bound, StartError> {
         let bound = self.bind(address_spec).await?;
         if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
@@ -212,16 +214,6 @@ async fn bind_named(address_spec: &str) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = lookup_host(address_spec).await?.collect();
     addresses.order_by_key(SocketAddr::is_ipv6);
     bind_listener(&addresses[..])
-}
-
-/// Splits `host:port`, and removes the brackets of an IPv6 address.
-fn host_and_port(address: &str) -> Option<(String, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    Some((host.trim_start_matches('[').trim_end_matches(']').to_owned(), port.parse().ok()?))
-}
-
-fn is_wildcard(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// Returns the machine's host name.

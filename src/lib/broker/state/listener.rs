@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, SaslMechanism};
+use crate::broker::config::ServerConfig;
 use crate::broker::config::listeners::{
     ListenerConfig, MECHANISMS, Protocol, declared_users, listener_settings, set,
 };
-use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::error::StartError;
 use crate::client::LoginMechanism;
 use crate::config::{Settings, items_of};
+use crate::types::HostPort;
 
 use super::oauth::TokenValidator;
 use super::tls::Tls;
@@ -19,7 +20,7 @@ pub struct Listener {
     /// The listener name, in upper case.
     pub name: String,
     /// The configured advertised address, if any.
-    pub advertise: Option<Advertised>,
+    pub advertise: Option<HostPort>,
     /// The enabled SASL mechanisms. If there are none, clients do not use SASL.
     pub sasl: Vec<LoginMechanism>,
     /// The users from the listener's JAAS config. If set, PLAIN accepts these instead of the

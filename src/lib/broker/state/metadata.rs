@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::broker::config::ServerConfig;
 use crate::broker::config::inter_broker::{TLS_MODE, TlsMode};
-use crate::broker::config::{ServerConfig, address_text};
 use crate::broker::error::{KAFKAS_LOG, MetadataError};
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::storage::partitions::{ReconcileTarget, Topic};
@@ -367,9 +367,7 @@ fn fixed_settings(config: &ServerConfig) -> Settings {
     let advertised = listeners
         .iter()
         .filter_map(|listener| Some((&listener.name, listener.advertise.as_ref()?)));
-    let advertised: Vec<String> = advertised
-        .map(|(name, at)| format!("{name}://{}", address_text(&at.host, at.port)))
-        .collect();
+    let advertised: Vec<String> = advertised.map(|(name, at)| format!("{name}://{at}")).collect();
     if !advertised.is_empty() {
         set("advertised.listeners", advertised.join(","));
     }

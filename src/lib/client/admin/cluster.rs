@@ -7,10 +7,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::{Admin, ClientError, parse_partition};
-use crate::client::metadata::address;
 use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Target, Topics};
 use crate::host::JoinSet;
-use crate::types::{BrokerId, OrderBy as _, TopicPartition};
+use crate::types::{BrokerId, OrderBy as _, TopicPartition, join_host_port};
 use crate::wire::api::ApiKey;
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::wire::api::k60_describe_cluster::{DescribeClusterRequest, ResponseBroker};
@@ -201,7 +200,7 @@ impl Admin {
 fn broker_info(broker: ResponseBroker) -> Option<BrokerInfo> {
     Some(BrokerInfo {
         id: BrokerId::new(broker.broker_id)?,
-        address: address(&broker.host, broker.port),
+        address: join_host_port(&broker.host, broker.port),
         rack: broker.rack,
     })
 }

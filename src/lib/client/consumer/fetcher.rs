@@ -19,14 +19,13 @@ use super::resolve::{Resolutions, ResolvedOffset, before_now, resolve};
 use super::state::{Shared, State};
 use super::{Fetched, Position, millis};
 use crate::client::error::is_retriable;
-use crate::client::metadata::address;
 use crate::client::{
     Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics, backoff, exponential,
 };
 use crate::host::{self, Instant, JoinSet};
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
-    Uuid, limits,
+    Uuid, join_host_port, limits,
 };
 use crate::wire::api::k01_fetch::{
     FetchRequest, FetchResponse, ResponseCurrentLeader, ResponsePartition,
@@ -430,7 +429,7 @@ impl Fetcher {
         let endpoints: Vec<(i32, String)> = response
             .node_endpoints
             .iter()
-            .map(|node| (node.node_id, address(&node.host, node.port)))
+            .map(|node| (node.node_id, join_host_port(&node.host, node.port)))
             .collect();
 
         let mut included = BTreeSet::new();

@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};
 
+use crate::types::without_brackets;
+
 /// In order of precedence. `http_proxy` does not apply to HTTPS.
 const PROXY_VARIABLES: [&str; 4] = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 const NO_PROXY_VARIABLES: [&str; 2] = ["no_proxy", "NO_PROXY"];
@@ -36,7 +38,7 @@ pub(super) fn choose(
     };
     let Some((variable, value)) = first_set(&PROXY_VARIABLES) else { return Ok(None) };
     let uri: Uri = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    let host = without_brackets(uri.host().unwrap_or_default());
     if first_set(&NO_PROXY_VARIABLES).is_some_and(|(_, list)| is_exempt(host, &list)) {
         return Ok(None);
     }

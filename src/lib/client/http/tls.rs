@@ -11,6 +11,8 @@ use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, Transport, TransportAdapter,
 };
 
+use crate::types::without_brackets;
+
 const BUFFER_BYTES: usize = 128 << 10;
 
 #[derive(Debug)]
@@ -30,7 +32,7 @@ impl<In: Transport> Connector<In> for TlsConnector {
         if !details.needs_tls() {
             return Ok(Some(plain));
         }
-        let host = details.uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+        let host = without_brackets(details.uri.host().unwrap_or_default()).to_owned();
         let name = ServerName::try_from(host).map_err(|_| Error::Tls("invalid host name"))?;
         let connection = ClientConnection::new(Arc::clone(&self.0), name)?;
         // The first write performs the handshake.

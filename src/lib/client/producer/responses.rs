@@ -8,9 +8,8 @@ use super::batch::{Batch, Identity};
 use super::send_state::PartitionSendState;
 use super::sender::{AfterFailure, IdentityState, Renewal, Sender};
 use crate::client::error::is_retriable;
-use crate::client::metadata::address;
 use crate::client::{ClientError, lock};
-use crate::types::{CollectMap as _, Offset, TopicPartition, WallMs};
+use crate::types::{CollectMap as _, Offset, TopicPartition, WallMs, join_host_port};
 use crate::wire::api::k00_produce::{ProduceResponse, ResponsePartitionResponse};
 use crate::wire::error::ErrorCode;
 
@@ -35,7 +34,7 @@ impl Sender {
             endpoints = response
                 .node_endpoints
                 .iter()
-                .map(|node| (node.node_id, address(&node.host, node.port)))
+                .map(|node| (node.node_id, join_host_port(&node.host, node.port)))
                 .collect();
             for topic in response.responses {
                 for partition in topic.partition_responses {

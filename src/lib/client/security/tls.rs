@@ -21,6 +21,7 @@ use x509_parser::prelude::{GeneralName, X509Certificate};
 use super::trust::{self, SignatureResult, TrustedCertificates};
 use super::{SecurityConfig, invalid_input};
 use crate::host::net::TcpStream;
+use crate::types::split_host_port;
 
 /// Performs the TLS handshake with the broker at `address` (`host:port`).
 pub async fn connect_tls(
@@ -38,8 +39,7 @@ pub async fn connect_tls_with(
     config: &SecurityConfig,
     provider: Arc<CryptoProvider>,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+    let host = split_host_port(address).map_or(address, |(host, _)| host).to_owned();
     let name = ServerName::try_from(host).map_err(|error| invalid_input(error, address))?;
     let tls = tls_config(config, provider)?;
     TlsConnector::from(Arc::new(tls)).connect(name, stream).await

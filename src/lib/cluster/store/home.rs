@@ -34,7 +34,7 @@ use crate::cluster::security::credentials;
 use crate::cluster::system::{process, spawn};
 use crate::cluster::{ClusterError, ClusterState, NodeState, Options, Service};
 use crate::os::{check_not_planted, make_private, replace_file};
-use crate::types::OrderBy as _;
+use crate::types::{HostPort, OrderBy as _};
 
 /// The environment variable that selects a cluster by name or by the path of its directory.
 /// `klog cluster run` sets it for its command.
@@ -193,9 +193,9 @@ impl Home {
     /// Returns the local cluster that has a live node at one of `brokers`, provided that all of
     /// them are loopback addresses.
     pub fn serving(brokers: &[String]) -> Option<Home> {
-        let port_of = |broker: &String| match with_port(broker).rsplit_once(':')? {
-            ("127.0.0.1" | "localhost", port) => port.parse::<u16>().ok(),
-            _ => None,
+        let port_of = |broker: &String| {
+            let HostPort { host, port } = HostPort::parse(&with_port(broker))?;
+            matches!(host.as_str(), "127.0.0.1" | "localhost").then_some(port)
         };
         let ports: Vec<u16> = brokers.iter().map(port_of).collect::<Option<_>>()?;
         // Another program may have the port of a stopped node. Within `cluster run`, a client may

@@ -14,7 +14,7 @@ use crate::cluster::system::process::Process;
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterState, NodeState};
 use crate::types::files::META;
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _};
+use crate::types::{BrokerId, CollectMap as _, HostPort, OrderBy as _};
 
 /// Builds the state from the running nodes, and adds a stopped node for each other data directory.
 /// Returns `None` if no node is running.
@@ -71,8 +71,7 @@ pub fn adopt(home: &Home, state: &mut ClusterState) {
 fn stopped_node(home: &Home, dir: &Path, id: BrokerId, address: Option<&str>) -> NodeState {
     let mut node = NodeState::new(id, dir.join(format!("node-{id}")), log_path(home, id));
     node.voter = address.is_some();
-    let port = address.and_then(|address| address.rsplit_once(':')?.1.parse().ok());
-    node.internal_port = port.unwrap_or(0);
+    node.internal_port = address.and_then(HostPort::parse).map_or(0, |address| address.port);
     node
 }
 

@@ -3,11 +3,12 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use klog::broker::{Advertised, ServerConfig};
+use klog::broker::ServerConfig;
 use klog::config::{Settings, items_of};
 use klog::toolkit::listeners::{parse_advertised_address, parse_listen_address, wildcard_host};
+use klog::types::{HostPort, join_host_port, split_host_port};
 
-use super::flags::{CLIENT_PORT, ClusterFlags, to_advertised};
+use super::flags::{CLIENT_PORT, ClusterFlags};
 use crate::containers::image::ignored::Ignored;
 use crate::error::Failure;
 
@@ -16,17 +17,18 @@ use crate::error::Failure;
 pub fn derive_listeners(config: &mut ServerConfig, flags: &ClusterFlags) -> Result<(), Failure> {
     let settings = &mut config.settings;
     if !settings.contains_key("listeners") && settings.contains_key("advertised.listeners") {
-        let listen = if flags.has_listen { config.listen.rsplit_once(':') } else { None };
+        let listen = if flags.has_listen { split_host_port(&config.listen) } else { None };
         let host = match (listen, settings.get("host.name")) {
             // An inherited socket names no host.
-            (Some(("fd", _)), None) => "127.0.0.1".to_owned(),
-            (Some(("fd", _)) | None, Some(host)) => bracketed(host),
-            (Some((host, _)), _) => bracketed(host),
-            (None, None) => String::new(),
+            (Some(("fd", _)), None) => "127.0.0.1",
+            (Some(("fd", _)) | None, Some(host)) => host.as_str(),
+            (Some((host, _)), _) => host,
+            (None, None) => "",
         };
         let bind = |listener: &str| {
             let (name, address) = listener.split_once("://")?;
-            Some(format!("{name}://{host}:{}", address.rsplit_once(':')?.1))
+            let (_, port) = split_host_port(address)?;
+            Some(format!("{name}://{}", join_host_port(host, port)))
         };
         let listeners: Option<Vec<String>> =
             items_of(settings, "advertised.listeners").map(bind).collect();
@@ -55,11 +57,12 @@ pub fn apply_legacy(
 ) -> Result<(), Failure> {
     let legacy = legacy_address(&config.settings, ["host.name", "port"], flags.has_listen, ignored);
     if let Some([host, port]) = legacy {
-        let host = host
-            .map_or(if in_container { wildcard_host() } else { "127.0.0.1" }.to_owned(), |host| {
-                bracketed(host)
-            });
-        let address = format!("{host}:{}", port.unwrap_or(&CLIENT_PORT.to_string()));
+        let host = match host {
+            Some(host) => host.as_str(),
+            None if in_container => wildcard_host(),
+            None => "127.0.0.1",
+        };
+        let address = join_host_port(host, port.unwrap_or(&CLIENT_PORT.to_string()));
         config.listen = parse_listen_address(&address)
             .map_err(|reason| Failure::usage(format!("{reason} (in host.name)")))?;
         flags.has_listen = true;
@@ -79,10 +82,9 @@ pub fn apply_legacy(
             host.trim(),
             port.map_or("0", String::as_str)
         ));
-        config.advertise =
-            Some(to_advertised(address.map_err(|reason| {
-                Failure::usage(format!("{reason} (in advertised.host.name)"))
-            })?));
+        let address = address
+            .map_err(|reason| Failure::usage(format!("{reason} (in advertised.host.name)")))?;
+        config.advertise = Some(address);
     }
     Ok(())
 }
@@ -124,14 +126,14 @@ pub fn apply_container_defaults(
         if voters.is_none() && !ignored.has_zookeeper() {
             config
                 .advertise
-                .get_or_insert(Advertised { host: "localhost".to_owned(), port: CLIENT_PORT });
+                .get_or_insert(HostPort { host: "localhost".to_owned(), port: CLIENT_PORT });
         }
     }
 
     // A Kafka node without the controller role has no controller listener, but every klog node
     // needs one.
     let voter = voters.and_then(|voters| voters.get(&config.node_id).or(voters.values().next()));
-    if let Some((_, port)) = voter.and_then(|address| address.rsplit_once(':')) {
+    if let Some((_, port)) = voter.and_then(|address| split_host_port(address)) {
         flags.internal_listen.get_or_insert_with(|| format!("{}:{port}", wildcard_host()));
     }
 }
@@ -170,8 +172,4 @@ pub fn widen(address: &mut String, configured: &[SocketAddr]) {
     if parsed.ip() == Ipv4Addr::UNSPECIFIED && !is_shared {
         *address = format!("{}:{port}", wildcard_host());
     }
-}
-
-fn bracketed(host: &str) -> String {
-    if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() }
 }

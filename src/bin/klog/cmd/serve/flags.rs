@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use klog::broker::Advertised;
-use klog::toolkit::listeners::HostPort;
 use klog::types::BrokerId;
 
 /// The long flags that the config file can also set.
@@ -20,8 +18,4 @@ pub struct ClusterFlags {
     pub internal_listen: Option<String>,
     pub peers: Option<BTreeMap<BrokerId, String>>,
     pub secret: Option<String>,
-}
-
-pub fn to_advertised(HostPort { host, port }: HostPort) -> Advertised {
-    Advertised { host, port }
 }

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use klog::broker::{Advertised, ClusterConfig, FirstUser, ListenerConfig, ServerConfig};
+use klog::broker::{ClusterConfig, FirstUser, ListenerConfig, ServerConfig};
 use klog::client::Password;
 use klog::client::peer::Secret;
 use klog::config;
 use klog::toolkit::listeners::{
-    Listeners, check_standalone, host_of, is_loopback, parse_advertised_address, parse_host_port,
+    Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
     parse_listen_address, parse_voters, with_default_host,
 };
-use klog::types::BrokerId;
+use klog::types::{BrokerId, HostPort, is_loopback, join_host_port};
 
 use super::args::ServeArgs;
-use super::flags::{CLIENT_PORT, ClusterFlags, FLAGS, to_advertised};
+use super::flags::{CLIENT_PORT, ClusterFlags, FLAGS};
 use super::{addresses, config_file, kafka_keys};
 use crate::cmd::user::new_password;
 use crate::containers::image::environment::Environment;
@@ -119,12 +119,11 @@ fn apply_listeners(config: &mut ServerConfig, flags: &mut ClusterFlags) -> Resul
     let advertised = Listeners::parse(&config.settings, "advertised.listeners")?;
     // A voter needs no controller listener in `listeners`, unless its voter address is that of a
     // client listener.
-    let voter_port =
-        flags.peers.as_ref().and_then(|peers| peers.get(&config.node_id)?.rsplit(':').next());
-    bound.check_controller(
-        &config.settings,
-        bound.clients.iter().any(|(_, address)| address.rsplit(':').next() == voter_port),
-    )?;
+    let voter = flags.peers.as_ref().and_then(|peers| HostPort::parse(peers.get(&config.node_id)?));
+    let mut clients = bound.clients.iter().filter_map(|(_, address)| HostPort::parse(address));
+    let votes_on_client_port =
+        voter.is_some_and(|voter| clients.any(|client| client.port == voter.port));
+    bound.check_controller(&config.settings, votes_on_client_port)?;
     if flags.peers.is_none() {
         check_standalone(&config.settings, &bound, &advertised)?;
     }
@@ -187,7 +186,7 @@ fn advertised_address(
     bound: &Listeners,
     advertised: &Listeners,
     name: &str,
-) -> Result<Option<Advertised>, Failure> {
+) -> Result<Option<HostPort>, Failure> {
     let Some(address) = advertised.address_of(name) else { return Ok(None) };
     // An address with no host and the listener's own port adds nothing.
     if address.starts_with(':') && bound.address_of(name).is_some_and(|own| own.ends_with(address))
@@ -196,7 +195,7 @@ fn advertised_address(
     }
     let parsed = parse_advertised_address(address)
         .map_err(|reason| Failure::usage(format!("{reason} (in advertised.listeners)")))?;
-    Ok(Some(to_advertised(parsed)))
+    Ok(Some(parsed))
 }
 
 /// Configures cluster membership. A node with no internal listener and no peers runs standalone.
@@ -233,13 +232,13 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
     {
         // The node is meant to be reachable from other machines, and every node returns the same
         // broker addresses to clients.
-        config.listen = format!("{host}:{CLIENT_PORT}");
+        config.listen = join_host_port(host, CLIENT_PORT);
     }
 
     // As in Kafka, advertise a listener's host name as given, because certificates contain it. A
     // host taken from the internal listener is not advertised by name, because clients may be
     // unable to resolve it.
-    let is_name = |advertised: &Advertised| {
+    let is_name = |advertised: &HostPort| {
         advertised.host != "fd"
             && advertised.host.parse::<IpAddr>().is_err()
             && !is_loopback(&advertised.host)
@@ -248,7 +247,7 @@ fn apply_cluster(config: &mut ServerConfig, flags: ClusterFlags) -> Result<(), F
     let first = flags.has_listen.then_some((&config.listen, &mut config.advertise));
     for (listen, advertise) in first.into_iter().chain(more) {
         if advertise.is_none() {
-            *advertise = parse_host_port(listen).map(to_advertised).filter(is_name);
+            *advertise = parse_host_port(listen).filter(is_name);
         }
     }
 
@@ -292,7 +291,7 @@ fn set_flag(
             config.listen = parse_listen_address(value)?;
             flags.has_listen = true;
         }
-        "advertise" => config.advertise = Some(parse_advertised_address(value).map(to_advertised)?),
+        "advertise" => config.advertise = Some(parse_advertised_address(value)?),
         "internal-listen" => flags.internal_listen = Some(parse_listen_address(value)?),
         "peers" => flags.peers = Some(parse_voters(value)?),
         "secret" => flags.secret = Some(value.to_owned()),

@@ -2,9 +2,9 @@
 
 use klog::broker::protocol_of;
 use klog::config::{Settings, items_of};
-use klog::toolkit::listeners::is_loopback;
+use klog::types::is_loopback;
 
-use super::service::{HostPort, Service};
+use super::service::{PublishedPort, Service};
 
 /// A client listener of a container.
 #[derive(Clone)]
@@ -16,7 +16,7 @@ pub struct Listener {
     pub advertised_host: String,
     pub advertised_port: Option<u16>,
     /// `None` if the service does not publish the listener.
-    pub port: Option<HostPort>,
+    pub port: Option<PublishedPort>,
     pub audience: Audience,
 }
 

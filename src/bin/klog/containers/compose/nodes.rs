@@ -4,13 +4,12 @@ use klog::cluster::{
     ComposeProject, DescribedNode, Description, NODES_MAX, PortChoice, PublishedListener,
 };
 use klog::config::Settings;
-use klog::toolkit::listeners::is_loopback;
-use klog::types::BrokerId;
+use klog::types::{BrokerId, is_loopback};
 
 use super::broker::Broker;
 use super::listeners::{Audience, Listener, used_by_host};
 use super::role::is_redpanda;
-use super::service::{HostPort, Service};
+use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
 use super::translation::{Translation, planned_address};
 use crate::error::Failure;
@@ -331,7 +330,7 @@ fn describe(listener: &Listener) -> String {
     };
     match (port, advertised_port) {
         (None, _) => text += " is not published",
-        (Some(HostPort { number, .. }), Some(advertised))
+        (Some(PublishedPort { number, .. }), Some(advertised))
             if !host.is_empty() && (!is_loopback(host) || number != advertised) =>
         {
             text += &format!(" advertises loopback instead of {host}:{advertised}");

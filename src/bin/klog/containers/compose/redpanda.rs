@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use klog::config::{Settings, items};
+use klog::types::HostPort;
 
 use super::program_config::{is_off, is_one_of};
 use super::role::redpanda_arguments;
 use super::script::Script;
-use super::service::{HostPort, Service};
+use super::service::{PublishedPort, Service};
 use super::setup::{Arguments, Setup};
 use super::yaml;
 use crate::error::Failure;
@@ -78,7 +79,7 @@ pub struct Redpanda {
 }
 
 pub struct BuiltinRegistry {
-    pub port: HostPort,
+    pub port: PublishedPort,
     /// A security setting that klog cannot apply.
     pub security: Option<String>,
 }
@@ -222,9 +223,7 @@ fn builtin_registry(
     properties: &Settings,
     registries: &[(String, String)],
 ) -> Option<BuiltinRegistry> {
-    let ports = registries
-        .iter()
-        .filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
+    let ports = registries.iter().filter_map(|(_, address)| Some(HostPort::parse(address)?.port));
     let registry = ports
         .chain(registries.is_empty().then_some(8081))
         .filter_map(|port| service.host_port(port))

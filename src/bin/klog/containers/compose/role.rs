@@ -1,6 +1,8 @@
 //! Recognizes what a service is by its image and command. Its name says nothing: an application can
 //! be called `schema-registry`.
 
+use klog::types::HostPort;
+
 use super::script::{self, Script, program_name};
 use super::service::Service;
 use super::setup::mentions_setup;
@@ -132,11 +134,8 @@ pub fn reference_to(service: &Service, servers: &[&Service]) -> Option<String> {
     let texts = || service.environment.values().chain(&service.entrypoint).chain(&service.command);
     let is_separator = |c: char| !c.is_alphanumeric() && !"_-.:".contains(c);
     let is_server = |word: &&str| {
-        let (host, port) = word.rsplit_once(':').unwrap_or_default();
-        port.parse::<u16>().is_ok()
-            && servers.iter().any(|server| {
-                server.host_names.iter().any(|name| name == host && name != "localhost")
-            })
+        let Some(HostPort { host, .. }) = HostPort::parse(word) else { return false };
+        host != "localhost" && servers.iter().any(|server| server.host_names.contains(&host))
     };
     let address = texts()
         .flat_map(|text| text.split(is_separator))

@@ -54,7 +54,7 @@ pub struct PortMapping {
 
 /// A port on the host, or 0 for any free port, and the location that publishes it.
 #[derive(Clone, Default)]
-pub struct HostPort {
+pub struct PublishedPort {
     pub number: u16,
     pub location: String,
 }
@@ -128,9 +128,9 @@ impl Service {
     }
 
     /// Returns the host port that leads to a port of the container. The last mapping wins.
-    pub fn host_port(&self, container: u16) -> Option<HostPort> {
+    pub fn host_port(&self, container: u16) -> Option<PublishedPort> {
         if self.has_host_network {
-            return Some(HostPort { number: container, location: self.location.clone() });
+            return Some(PublishedPort { number: container, location: self.location.clone() });
         }
         let mapping = self.ports.iter().rfind(|mapping| mapping.container.contains(&container))?;
         let number = if mapping.host == 0 {
@@ -138,11 +138,11 @@ impl Service {
         } else {
             mapping.host.checked_add(container - mapping.container.start())?
         };
-        Some(HostPort { number, location: mapping.location.clone() })
+        Some(PublishedPort { number, location: mapping.location.clone() })
     }
 
     /// Returns this port of the host, if the service publishes it.
-    pub fn published(&self, number: u16) -> Option<HostPort> {
+    pub fn published(&self, number: u16) -> Option<PublishedPort> {
         let has_port = |mapping: &&PortMapping| {
             mapping.host != 0
                 && number
@@ -152,7 +152,7 @@ impl Service {
         self.ports
             .iter()
             .rfind(has_port)
-            .map(|mapping| HostPort { number, location: mapping.location.clone() })
+            .map(|mapping| PublishedPort { number, location: mapping.location.clone() })
     }
 
     /// Adds the service and a line to an error: that of the variable which the message is about, or

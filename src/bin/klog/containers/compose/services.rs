@@ -10,7 +10,7 @@ use klog::registry::compatibility_level;
 use super::program_config::{ProgramConfig, Setting, is_off};
 use super::redpanda::BuiltinRegistry;
 use super::role::Role;
-use super::service::{HostPort, Service};
+use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
 use super::translation::{Active, Translation, planned_address};
 use crate::error::Failure;
@@ -266,7 +266,7 @@ impl Translation<'_> {
         &mut self,
         service: &Service,
         kind: cluster::Service,
-        port: Option<&HostPort>,
+        port: Option<&PublishedPort>,
         detail: &str,
     ) -> Result<(), Failure> {
         let by_flag = self.flags.changes.iter().find_map(|change| match change {
@@ -327,7 +327,7 @@ fn unsupported_in_registry(service: &Service, location: &str, name: &str) -> Fai
 
 /// Returns where the service publishes the port at the end of `configured`, or else its most likely
 /// port.
-fn host_port(service: &Service, configured: &str) -> Option<HostPort> {
+fn host_port(service: &Service, configured: &str) -> Option<PublishedPort> {
     let configured = configured
         .trim_end_matches('/')
         .rsplit(':')

@@ -7,7 +7,7 @@ use klog::cluster::{Cluster, ClusterError, ClusterState, Home, Service};
 use klog::types::BrokerId;
 use serde::Serialize;
 
-use super::service::HostPort;
+use super::service::PublishedPort;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
 use crate::output::Output;
@@ -16,7 +16,7 @@ use crate::output::report::{self, Row as _};
 pub struct Summary {
     pub rows: Vec<Row>,
     /// The ports that the project fixes, each with its service.
-    pub ports: Vec<(HostPort, String)>,
+    pub ports: Vec<(PublishedPort, String)>,
     pub directory: PathBuf,
     pub is_secured: bool,
 }

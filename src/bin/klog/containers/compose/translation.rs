@@ -4,7 +4,7 @@ use klog::cluster::{OptionChange, PortChoice};
 
 use super::role::Role;
 use super::script::Script;
-use super::service::{HostPort, Service};
+use super::service::{PublishedPort, Service};
 use super::setup::Setup;
 use super::summary::{Replacement, Row};
 use crate::error::Failure;
@@ -30,7 +30,7 @@ pub struct Translation<'a> {
     pub expose: Option<String>,
     pub setup: Setup,
     pub rows: Vec<Row>,
-    pub ports: Vec<(HostPort, String)>,
+    pub ports: Vec<(PublishedPort, String)>,
     /// The registry and the console.
     pub changes: Vec<OptionChange>,
 }
@@ -63,7 +63,11 @@ impl Translation<'_> {
     }
 
     /// Returns the number of a host port, or 0 for any free one.
-    pub fn reserve(&mut self, port: Option<&HostPort>, service: &Service) -> Result<u16, Failure> {
+    pub fn reserve(
+        &mut self,
+        port: Option<&PublishedPort>,
+        service: &Service,
+    ) -> Result<u16, Failure> {
         let Some(port) = port.filter(|port| port.number != 0) else { return Ok(0) };
         if let Some((_, other)) = self.ports.iter().find(|(taken, _)| taken.number == port.number) {
             return Err(service.error_at(

@@ -66,7 +66,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::broker::config::{ServerConfig, address_text};
+use crate::broker::config::ServerConfig;
 use crate::broker::error::StartError;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::{Supervisor, joined};
@@ -79,7 +79,7 @@ use crate::host::thread::{self, Receiver, Thread};
 use crate::os::FolderDisk;
 use crate::raft::{Quorum, QuorumConfig, RaftError, Status};
 use crate::types::files::QUORUM;
-use crate::types::{BrokerId, Uuid, limits};
+use crate::types::{BrokerId, Uuid, join_host_port, limits};
 
 use applier::{Applier, ApplierInbox};
 use driver::{Driver, DriverInbox, DriverQueue, TICK};
@@ -440,7 +440,7 @@ pub async fn maintain_peer_connections(
         addresses.extend(
             callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())),
         );
-        addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
+        addresses.extend(registered.map(|(id, (host, port))| (id, join_host_port(host, *port))));
         addresses.extend(initial_voters.clone());
 
         for (&id, address) in &addresses {

@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 pub use self::credentials::AwsCredentials;
 use super::cache::SecretCache;
 use crate::client::{ClientError, ConnectOptions};
+use crate::types::{split_host_port, with_brackets};
 
 /// The name of the SASL mechanism.
 pub const MSK_IAM: &str = "AWS_MSK_IAM";
@@ -59,7 +60,7 @@ impl AwsConfig {
 impl IamSigner {
     /// Finds the region and the credentials for the broker at `address` (`host:port`).
     pub async fn new(address: &str, options: &ConnectOptions) -> Result<IamSigner, ClientError> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
+        let host = with_brackets(split_host_port(address).map_or(address, |(host, _)| host));
         let (region, region_source) = region::find(&host, options)?;
         let credentials = AwsCredentials::find(options).await?;
         Ok(IamSigner { credentials, host, region, region_source })
