@@ -18,11 +18,12 @@ use super::sasl::{CredentialProvider, Credentials, RATE_LIMITED};
 use super::socks::SocksProxy;
 use super::{
     Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics,
-    backoff, security,
+    security,
 };
 use crate::host::net::TcpStream;
 use crate::host::{Instant, JoinSet};
 use crate::os::socket::{Keepalive, set_keepalive};
+use crate::types::backoff;
 
 /// How long an attempt runs alone before the next address or broker is tried in parallel (RFC
 /// 8305).
@@ -32,10 +33,6 @@ const DNS_TIMEOUT_MIN: Duration = Duration::from_secs(12);
 /// The idle time before the first TCP keepalive probe. Load balancers silently drop a connection
 /// that is idle for a few minutes, and the next request would then wait for `request.timeout.ms`.
 const KEEPALIVE_IDLE_S: u32 = 60;
-/// The first and the longest wait after a broker has reported its connection rate limit, which it
-/// counts per second.
-const RATE_LIMIT_BACKOFF: Duration = Duration::from_millis(500);
-const RATE_LIMIT_BACKOFF_MAX: Duration = Duration::from_secs(4);
 
 /// Opens a client's connections, and holds the state that they share.
 #[derive(Debug, Default)]
@@ -78,7 +75,7 @@ impl Connector {
                     &result,
                     Err(ClientError::Disconnected { reason, .. }) if reason == RATE_LIMITED
                 );
-                let wait = backoff(RATE_LIMIT_BACKOFF, RATE_LIMIT_BACKOFF_MAX, attempt);
+                let wait = backoff::CONNECTION_RATE_LIMIT.jittered(attempt);
                 if !is_limited || started.elapsed() + wait >= time_limit {
                     return result;
                 }

@@ -127,7 +127,6 @@ use futures_util::future::BoxFuture;
 
 mod address_map;
 mod admin;
-mod backoff;
 pub(crate) mod blocking;
 mod compat;
 mod concurrent;
@@ -209,7 +208,6 @@ pub use security::{
 
 use crate::types::{BrokerId, HostPort, LeaderEpoch, TopicName, TopicPartition, join_host_port};
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
-use backoff::{backoff, exponential};
 pub(crate) use connection::Connection;
 use connector::Connector;
 use coordinator::CoordinatorKey;

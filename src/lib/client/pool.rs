@@ -8,9 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::connector::ATTEMPT_DELAY;
-use super::{
-    Boxed, Client, ClientError, ConnectFailure, Connection, Shared, backoff, lock, with_port,
-};
+use super::{Boxed, Client, ClientError, ConnectFailure, Connection, Shared, lock, with_port};
 use crate::host::{Instant, JoinSet};
 use crate::types::{BrokerId, OrderBy as _};
 
@@ -264,11 +262,7 @@ impl ConnectionSlot {
                 Ok(connection)
             }
             Err(error) => {
-                let wait = backoff(
-                    config.reconnect_backoff,
-                    config.reconnect_backoff_max,
-                    state.failures_count,
-                );
+                let wait = config.reconnect_policy().jittered(state.failures_count);
                 state.failures_count = state.failures_count.saturating_add(1);
                 state.backoff_until = Some(Instant::now() + wait);
                 state.connection = None;

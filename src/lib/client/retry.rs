@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use super::{Client, ClientError, ErrorCode, backoff, concurrent};
+use super::{Client, ClientConfig, ClientError, ErrorCode, concurrent};
 use crate::host::Instant;
-
-/// The first backoff while the previous transaction completes, which takes milliseconds.
-const TRANSACTION_BACKOFF: Duration = Duration::from_millis(10);
+use crate::types::backoff::{self, Backoff};
 
 /// The part of [`Client::retry`] that is not generic, so that it is compiled only once.
 struct Attempts<'a> {
@@ -67,11 +65,11 @@ impl Attempts<'_> {
             config.api_timeout
         };
         let first = if error.code() == Some(ErrorCode::ConcurrentTransactions) {
-            TRANSACTION_BACKOFF
+            backoff::CONCURRENT_TRANSACTIONS
         } else {
             config.retry_backoff
         };
-        let wait = backoff(first, config.retry_backoff_max, self.count);
+        let wait = Backoff { first, max: config.retry_backoff_max }.jittered(self.count);
         if !error.is_retriable() || self.started.elapsed() + wait >= limit {
             return Err(error);
         }
@@ -80,5 +78,38 @@ impl Attempts<'_> {
         self.client.rotate_brokers();
         tokio::time::sleep(wait).await;
         Ok(())
+    }
+}
+
+impl ClientConfig {
+    /// Returns the backoff from `retry.backoff.ms` to `retry.backoff.max.ms`.
+    pub(super) fn retry_policy(&self) -> Backoff {
+        Backoff { first: self.retry_backoff, max: self.retry_backoff_max }
+    }
+
+    /// Returns the backoff from `reconnect.backoff.ms` to `reconnect.backoff.max.ms`.
+    pub(super) fn reconnect_policy(&self) -> Backoff {
+        Backoff { first: self.reconnect_backoff, max: self.reconnect_backoff_max }
+    }
+
+    /// Returns `retry.backoff.ms` with jitter, for retries whose delay does not grow.
+    #[doc(hidden)]
+    pub fn retry_delay(&self) -> Duration {
+        let first = self.retry_backoff;
+        Backoff { first, max: self.retry_backoff_max.max(first) }.jittered(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_retry_delays_spread_over_the_whole_range() {
+        fastrand::seed(1);
+        let config = ClientConfig::default();
+        let delays_ms: Vec<u128> = (0..2000).map(|_| config.retry_delay().as_millis()).collect();
+        assert_eq!(delays_ms.iter().min(), Some(&80));
+        assert_eq!(delays_ms.iter().max(), Some(&119));
     }
 }

@@ -11,6 +11,7 @@ use super::durable::{is_out_of_files, replace, sync_folder};
 use super::make_private;
 use super::sys::{self, FileLength};
 use crate::host;
+use crate::types::backoff;
 
 /// A directory of named files. Writes are durable after `sync` or `replace`. A crash may lose or
 /// tear all others.
@@ -67,8 +68,6 @@ impl FolderDisk {
 
 /// How long to wait for a free file descriptor. Logs release theirs once a second.
 const DESCRIPTOR_TIMEOUT: Duration = Duration::from_secs(5);
-/// The delay between attempts.
-const DESCRIPTOR_BACKOFF: Duration = Duration::from_millis(10);
 
 /// Retries `work` while the process is out of file descriptors. That is no disk failure, and an
 /// error here would stop the broker.
@@ -77,7 +76,7 @@ fn retry_if_out_of_files<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Resu
     loop {
         match work() {
             Err(error) if is_out_of_files(&error) && started.elapsed() < DESCRIPTOR_TIMEOUT => {
-                std::thread::park_timeout(DESCRIPTOR_BACKOFF)
+                std::thread::park_timeout(backoff::RESOURCE_BUSY)
             }
             done => return done,
         }

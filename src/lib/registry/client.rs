@@ -16,13 +16,13 @@ use super::references;
 use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method};
 use crate::client::{ConnectFailure, Password};
 use crate::schema::Schema;
-use crate::types::visible;
+use crate::types::{backoff, visible};
 
 /// The timeout is longer than a klog registry retries a write, so that its error arrives.
 const HTTP_POLICY: HttpPolicy = HttpPolicy {
     timeout: Duration::from_secs(45),
     retries: 3,
-    backoff: Duration::from_millis(250),
+    backoff: backoff::HTTP,
     response_bytes_max: 256 << 20,
 };
 const CACHED_SCHEMAS_MAX: usize = 4096;

@@ -1,6 +1,8 @@
-//! Basic types that all modules share: offsets, epochs, ids, addresses, time, limits, file names,
-//! text decoding and replica placement.
+//! Basic types that all modules share: offsets, epochs, ids, addresses, time, backoff, limits, file
+//! names, text decoding and replica placement.
 
+#[doc(hidden)]
+pub mod backoff;
 pub mod files;
 pub mod limits;
 pub mod pattern;

@@ -28,6 +28,12 @@ impl Tick {
         Tick(self.0.saturating_add(ms))
     }
 
+    /// Returns the tick `duration` later, rounded down and saturating on overflow.
+    #[must_use]
+    pub(crate) fn plus(self, duration: Duration) -> Tick {
+        self.plus_ms(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
+    }
+
     /// Returns the milliseconds since `earlier`, or 0 if that is in the future.
     pub const fn ms_since(self, earlier: Tick) -> u64 {
         self.0.saturating_sub(earlier.0)

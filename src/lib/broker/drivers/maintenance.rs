@@ -11,7 +11,7 @@ use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::os::{DESCRIPTORS, MAPPINGS, PrivateMemory};
-use crate::types::{Clock as _, SystemClock};
+use crate::types::{Clock as _, SystemClock, backoff};
 
 use super::holdbacks::HoldbackWarnings;
 use super::quorum::ControllerClient;
@@ -23,9 +23,6 @@ const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(1);
 /// The minimum interval between flushes of closed segments. Each round visits every active
 /// partition, and small segments roll constantly.
 const FLUSH_CLOSED_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The backoff after a failed deletion.
-const DELETE_BACKOFF: Duration = Duration::from_secs(3);
 
 /// How often free heap memory is returned to the operating system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(10);
@@ -173,7 +170,7 @@ impl Maintenance {
             }
             if !left.is_empty() {
                 // Retry, because these files may be what fills the disk.
-                tokio::time::sleep(DELETE_BACKOFF).await;
+                tokio::time::sleep(backoff::STORAGE_FAILURE).await;
                 self.partitions.remove_later(left);
             }
         }

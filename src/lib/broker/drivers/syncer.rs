@@ -19,7 +19,7 @@ use crate::broker::telemetry::notices::FileOperation;
 use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
 use crate::log::{CheckpointReason, JournalError, JournalFrame, Log, SyncPlan, SyncPoint};
-use crate::types::{Clock as _, SystemClock};
+use crate::types::{Clock as _, SystemClock, backoff};
 
 /// A frame of this size takes no further partition.
 const FRAME_BYTES_MAX: usize = 4 << 20;
@@ -28,8 +28,8 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 const INLINE_BYTES_MAX: usize = 32 << 10;
 const INLINE_AFTER_ROUNDS: u32 = 8;
 const INLINE_TIME_MAX: Duration = Duration::from_millis(1);
-/// The backoff after a flush or checkpoint that failed, as for lack of file descriptors.
-const BACKOFF: Duration = Duration::from_millis(100);
+/// The lower bound of the configured interval between checkpoints.
+const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 /// The tasks that sync a node's logs. Each method runs until dropped.
 pub struct Syncer {
@@ -154,7 +154,7 @@ impl Syncer {
         let clock = self.clock.clone();
         self.supervisor.spawn("a log flush", async move {
             if !flush.succeeds().await {
-                tokio::time::sleep(BACKOFF).await;
+                tokio::time::sleep(backoff::TRANSIENT_FAILURE).await;
             }
             partition.finish_sync(clock.tick(), None);
         });
@@ -166,12 +166,12 @@ impl Syncer {
         let flushes = Flushes::new(self.supervisor.clone());
         loop {
             let interval = Duration::from_millis(self.metadata.config().flush_checkpoint_ms);
-            let interval = interval.max(BACKOFF);
+            let interval = interval.max(CHECKPOINT_INTERVAL_MIN);
             let filled = tokio::time::timeout(interval, self.journal_full.notified()).await;
             let reason = filled.map_or(CheckpointReason::Periodic, |()| CheckpointReason::Full);
             let is_done = self.checkpoint(reason, &flushes).await;
             if !is_done {
-                tokio::time::sleep(BACKOFF).await;
+                tokio::time::sleep(backoff::TRANSIENT_FAILURE).await;
             }
         }
     }

@@ -24,10 +24,10 @@ use crate::host::net::{StoppedListener, TcpListener, TcpStream};
 use crate::host::{self, HashMap};
 use crate::os::socket::Keepalive;
 use crate::os::{self, Acceptor};
-use crate::types::host_identity;
+use crate::types::{backoff, host_identity};
 
-/// The pause after `accept` fails, and the longest wait before a limit is checked again.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// The longest wait before a limit is checked again.
+const LIMIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The fraction of the process's file descriptors that clients may use. The rest is reserved, so
 /// that a log can always open a new segment.
 const DESCRIPTORS_FOR_CLIENTS: (u64, u64) = (3, 4);
@@ -181,7 +181,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             // The process is out of descriptors, or the peer has already disconnected. The listener
             // is intact.
             Some((Err(_), _)) => {
-                tokio::time::sleep(ACCEPT_BACKOFF).await;
+                tokio::time::sleep(backoff::LISTENER).await;
                 continue;
             }
         };
@@ -208,7 +208,7 @@ async fn wait_until_below_limit(node: &Node, connections: &Connections, descript
         }
         node.partitions.notices().log_once(&Notice::ConnectionLimit(limit));
         // Use a timeout, because the limit may be raised during the wait.
-        let _ = tokio::time::timeout(ACCEPT_BACKOFF, connections.ended.notified()).await;
+        let _ = tokio::time::timeout(LIMIT_POLL_INTERVAL, connections.ended.notified()).await;
     }
 }
 
@@ -251,7 +251,7 @@ async fn pace(node: &Node) {
             return;
         }
         accepted_count = 0;
-        tokio::time::sleep(pause.min(ACCEPT_BACKOFF)).await;
+        tokio::time::sleep(pause.min(LIMIT_POLL_INTERVAL)).await;
     }
 }
 
@@ -300,7 +300,7 @@ async fn listen_again(node: &Node, socket: &StoppedListener, address: SocketAddr
         node.partitions
             .notices()
             .log_once(&Notice::ListenFailed { address, why: error.to_string() });
-        tokio::time::sleep(ACCEPT_BACKOFF).await;
+        tokio::time::sleep(backoff::LISTENER).await;
     }
 }
 

@@ -18,6 +18,7 @@ use crate::client::http::{HttpClient, HttpEndpoint, HttpPolicy, Method};
 use crate::client::{SecurityConfig, StoreSource, TrustStore};
 use crate::config::{self, JAAS, Scope, Settings};
 use crate::types::WallMs;
+use crate::types::backoff::{self, Backoff};
 
 const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,7 +29,7 @@ const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const HTTP_POLICY: HttpPolicy = HttpPolicy {
     timeout: FETCH_TIMEOUT,
     retries: 1,
-    backoff: Duration::from_millis(1250),
+    backoff: Backoff { first: Duration::from_millis(1250), ..backoff::HTTP },
     response_bytes_max: 1 << 20,
 };
 /// How long a client waits for a periodic refresh before the cached keys are used.

@@ -19,10 +19,9 @@ use super::resolve::{Resolutions, ResolvedOffset, before_now, resolve};
 use super::state::{Shared, State};
 use super::{Fetched, Position, millis};
 use crate::client::error::is_retriable;
-use crate::client::{
-    Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics, backoff, exponential,
-};
+use crate::client::{Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics};
 use crate::host::{self, Instant, JoinSet};
+use crate::types::backoff::{self, Backoff};
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
     Uuid, join_host_port, limits,
@@ -33,9 +32,6 @@ use crate::wire::api::k01_fetch::{
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, split_batches};
 
-/// How long a partition waits for newer metadata if its leader's epoch is older than that of its
-/// position.
-const STALE_LEADER_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a partition waits for a topic that is missing from the metadata.
 const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -178,8 +174,8 @@ impl Fetcher {
         drop(state);
 
         for (failures, seeks) in seeks {
-            let timeout =
-                exponential(FIRST_RESOLVE_TIMEOUT, self.client.config().request_timeout, failures);
+            let max = self.client.config().request_timeout;
+            let timeout = Backoff { first: FIRST_RESOLVE_TIMEOUT, max }.delay(failures);
             let client = self.client.clone();
             let shared = Arc::clone(&self.shared);
             let task = async move {
@@ -397,7 +393,7 @@ impl Fetcher {
             return;
         }
         let config = self.client.config();
-        let wait = backoff(config.retry_backoff, config.retry_backoff_max, failures);
+        let wait = config.retry_policy().jittered(failures);
         node.backoff_until = Some(Instant::now() + wait);
         self.needs_refresh = true;
 
@@ -584,7 +580,7 @@ impl Fetcher {
         // The broker may be a former leader that has not noticed yet, so wait for new metadata.
         if fetch.params.leader_epoch < fetch.params.last_epoch {
             self.needs_refresh = true;
-            backoff_until = Some(Instant::now() + STALE_LEADER_BACKOFF);
+            backoff_until = Some(Instant::now() + backoff::OUTAGE);
         }
         if let Some(assigned) = self.shared.state().partitions.get_mut(tp) {
             assigned.last_epoch = None;

@@ -23,13 +23,12 @@ use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpCon
 use self::proxy::ProxyChoice;
 use self::socks::SocksConnector;
 use self::tls::TlsConnector;
-use super::backoff::backoff;
 use super::security::{SecurityConfig, tls_config, trust};
 use super::socks::SocksProxy;
 use crate::access::Password;
+use crate::types::backoff::Backoff;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// A mistaken `Retry-After` must not block token and key requests for days.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
@@ -50,8 +49,7 @@ pub struct HttpPolicy {
     pub timeout: Duration,
     /// How many times all URLs are tried again after a 429 or 5xx response.
     pub retries: u32,
-    /// The delay before the first retry. It doubles with each one.
-    pub backoff: Duration,
+    pub backoff: Backoff,
     pub response_bytes_max: u64,
 }
 
@@ -148,8 +146,8 @@ impl HttpClient {
         let mut round_began = Instant::now();
         let mut response = self.send_to_any(request)?;
         for retry in 0..self.policy.retries {
-            let delay = backoff(self.policy.backoff, BACKOFF_MAX, retry)
-                .max(response.retry_after.unwrap_or_default());
+            let delay = self.policy.backoff.jittered(retry);
+            let delay = delay.max(response.retry_after.unwrap_or_default());
             let retry_at = Instant::now() + delay;
             if !response.is_retriable(method) || retry_at + round_began.elapsed() > deadline {
                 break;

@@ -16,9 +16,7 @@ use super::batch::{Batch, Identity};
 use super::send_state::PartitionSendState;
 use super::transaction::{Admission, Transactions};
 use crate::client::connection::Connection;
-use crate::client::{
-    Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, backoff, lock,
-};
+use crate::client::{Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, lock};
 use crate::host::{self, Instant, JoinSet};
 use crate::types::{BrokerId, Sequence, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k00_produce::{
@@ -924,8 +922,7 @@ impl Sender {
     /// Delays the partition's next attempt.
     pub(super) fn back_off(&mut self, tp: &TopicPartition, attempts: u32) {
         let config = self.client.config();
-        let wait =
-            backoff(config.retry_backoff, config.retry_backoff_max, attempts.saturating_sub(1));
+        let wait = config.retry_policy().jittered(attempts.saturating_sub(1));
         if let Some(send_state) = self.partitions.get_mut(tp) {
             send_state.backoff_until = Some(Instant::now() + wait);
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Effect, Target};
-use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics, backoff};
+use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics};
 use crate::host::{Instant, JoinSet};
 use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, TopicPartition};
 use crate::wire::api::Request;
@@ -221,7 +221,7 @@ impl Routing<'_> {
     /// Waits for the next round. Returns `false` if nothing is pending or the time is up.
     async fn back_off(&mut self) -> bool {
         let config = self.client.config();
-        let wait = backoff(config.retry_backoff, config.retry_backoff_max, self.retries_count);
+        let wait = config.retry_policy().jittered(self.retries_count);
         if self.pending.is_empty() || wait >= self.time_left() {
             return false;
         }

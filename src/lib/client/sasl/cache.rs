@@ -11,9 +11,8 @@ use super::token::no_token;
 use crate::access::Password;
 use crate::client::ClientError;
 use crate::client::blocking::spawn_detached;
+use crate::types::backoff;
 
-/// The minimum backoff after a failed fetch.
-const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
 /// A secret is not used this close to its expiry, because its times are whole seconds and a request
 /// follows the authentication. The margin is at most a third of the lifetime.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
@@ -143,7 +142,7 @@ impl CacheState {
             }
             Err(failure) => {
                 self.failure = Some((
-                    now + FAILURE_BACKOFF.max(failure.retry_after.unwrap_or_default()),
+                    now + backoff::OUTAGE.max(failure.retry_after.unwrap_or_default()),
                     *failure.error,
                 ))
             }

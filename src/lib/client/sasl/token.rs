@@ -18,11 +18,12 @@ use crate::client::{
     AuthFailure, ClientError, ConnectFailure, ConnectOptions, OAuthConfig, SecurityConfig,
 };
 use crate::config::text;
+use crate::types::backoff;
 
 const HTTP_POLICY: HttpPolicy = HttpPolicy {
     timeout: Duration::from_secs(10),
     retries: 3,
-    backoff: Duration::from_millis(250),
+    backoff: backoff::HTTP,
     response_bytes_max: 1 << 20,
 };
 /// The lifetime of a token if neither the response nor the token states one.

@@ -16,11 +16,11 @@ use crate::cluster::store::home::Home;
 use crate::cluster::system::process::{self, Process, ProcessState};
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterError, Plan, PortChoice, VARIABLE, numbered};
+use crate::types::backoff;
 
 const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 /// How many times to try removing the directory while other processes may still be writing to it.
 const REMOVE_ATTEMPTS_MAX: u32 = 100;
-const REMOVE_BACKOFF: Duration = Duration::from_millis(10);
 /// The file that identifies the process of [`terminate_with_owner`].
 const COMMAND_FILE: &str = "command.json";
 
@@ -171,6 +171,6 @@ fn remove(home: &Path) {
         if removed.is_ok() && !home.exists() {
             break;
         }
-        std::thread::park_timeout(REMOVE_BACKOFF);
+        std::thread::park_timeout(backoff::RESOURCE_BUSY);
     }
 }

@@ -39,11 +39,10 @@ use crate::client::{
 };
 use crate::http::ServerTls;
 use crate::os::Acceptor;
-use crate::types::{CollectMap as _, Offset, TopicName};
+use crate::types::{CollectMap as _, Offset, TopicName, backoff};
 
 /// Keeps one attempt short enough for a write to be retried within its own timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-const START_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The configuration of a [`RegistryServer`].
 #[derive(Clone, Debug)]
@@ -211,7 +210,7 @@ async fn open_with_retries(config: &RegistryServerConfig) -> Result<Opened, Regi
                         "the schema registry is waiting for the brokers: {error}"
                     );
                 }
-                tokio::time::sleep(START_BACKOFF).await;
+                tokio::time::sleep(backoff::TRANSIENT_FAILURE).await;
             }
             opened => return opened,
         }

@@ -13,7 +13,7 @@ use super::state::State;
 use crate::client::{
     Client, ClientError, Cluster, Consumer, Event, Fetched, Isolation, OffsetSpec, Position,
 };
-use crate::types::{Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition, backoff};
 
 /// Bounds the threads and the memory that parse schemas.
 const CONCURRENT_HANDLERS_MAX: u32 = 16;
@@ -21,7 +21,7 @@ const CONCURRENT_HANDLERS_MAX: u32 = 16;
 const STALE_READ_AFTER: Duration = Duration::from_secs(2);
 /// How long a request waits for them if it cannot be served from memory.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
-const FETCH_BACKOFF: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct Store {
     pub client: Client,
@@ -134,7 +134,7 @@ impl Store {
                 Ok(()) => break,
                 Err(error) => self.set_failure(Some(format!("cannot read {}: {error}", self.tp))),
             }
-            tokio::time::sleep(FETCH_BACKOFF).await;
+            tokio::time::sleep(backoff::OUTAGE).await;
         }
         let advice = "this instance is read-only and still serves the old schemas: export them, \
              then restart it";
@@ -150,7 +150,7 @@ impl Store {
         let mut consumer = Consumer::new(&self.client);
         consumer.assign_more(&[(self.tp.clone(), position)], &self.cluster).await?;
         loop {
-            match consumer.poll(FETCH_BACKOFF).await? {
+            match consumer.poll(POLL_TIMEOUT).await? {
                 Some(
                     Event::Remade(_)
                     | Event::Failed {

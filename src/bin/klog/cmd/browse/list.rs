@@ -10,6 +10,7 @@ use klog::console::browse::{
     Batch, Browser, Cursor, ReadEnd, ReadError, Reader, Record, Request, Selection,
 };
 use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::types::backoff;
 
 use crate::cmd::screen::table::Scroll;
 
@@ -18,8 +19,6 @@ const RECORDS_MAX: usize = 1000;
 const PREFETCH_ROWS: usize = 10;
 /// A poll with this many offsets left is shown as a scan.
 const LONG_POLL_OFFSETS: i64 = 100_000;
-/// How long following waits after a retriable error.
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 pub struct RecordList {
     browser: Browser,
@@ -102,7 +101,7 @@ impl Edge {
     }
 
     fn request(&mut self, browser: &Browser, selection: &Selection, request: Request) {
-        let delay = if self.outage.is_some() { RETRY_BACKOFF } else { Duration::ZERO };
+        let delay = if self.outage.is_some() { backoff::OUTAGE } else { Duration::ZERO };
         let reader = self.reader.get_or_insert_with(|| Reader::start(browser, selection, delay));
         reader.request(request);
         self.state = EdgeState::Reading;

@@ -22,7 +22,7 @@ use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::state::metadata::random_id;
 use crate::client::peer::PeerConnectionClass;
 use crate::host;
-use crate::types::{BrokerId, Uuid};
+use crate::types::{BrokerId, Uuid, backoff};
 use crate::wire::api::k30002_forward::{
     ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER,
 };
@@ -34,8 +34,6 @@ use crate::wire::header::decode_response;
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout of one attempt.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause between attempts.
-const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 
 macro_rules! forwarded {
     ($($module:ident::$request:ident,)*) => {
@@ -130,7 +128,7 @@ async fn send_to_controller(
         }
         host::select! {
             _ = node.quorum.roles.changed_from(role) => (),
-            () = tokio::time::sleep(RETRY_BACKOFF) => (),
+            () = tokio::time::sleep(backoff::LEADER_CHANGE) => (),
         }
     }
 }

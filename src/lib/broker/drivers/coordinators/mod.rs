@@ -28,13 +28,10 @@ use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partition::Partition;
 use crate::broker::storage::partitions::Partitions;
 use crate::host;
-use crate::types::{Clock as _, SystemClock, Tick, limits};
+use crate::types::{Clock as _, SystemClock, Tick, backoff, limits};
 
 pub use coordinator::{Coordinator, State};
 pub use coordinator_log::{AppendStatus, CommitError, CoordinatorLog, encode_batch};
-
-/// The backoff before a failed load is retried.
-const LOAD_RETRY_MS: u64 = 3_000;
 
 /// The handles that a coordinator needs to find, load and append to its partition.
 #[derive(Clone)]
@@ -200,7 +197,7 @@ impl<S: CoordinatorService> Coordinators<S> {
     /// Schedules the retry of a failed load. No request may ever trigger it, for example if the
     /// producer of an open transaction has exited.
     fn load_later(&self, service: &S) {
-        let at = service.runtime().clock.tick().plus_ms(LOAD_RETRY_MS);
+        let at = service.runtime().clock.tick().plus(backoff::STORAGE_FAILURE);
         self.retry_load_at.fetch_min(at.as_ms(), Ordering::SeqCst);
         self.schedule(Some(at));
     }
@@ -342,7 +339,7 @@ mod tests {
         let _ = node.controller_client.create_on_demand(&[OFFSETS_TOPIC]).await;
         let service = Arc::new(FlakyService(node.group_service.runtime.clone()));
         let partitions_count = FLAKY.ensure_all(&service).len() as u64;
-        let until = node.clock.tick().plus_ms(10 * LOAD_RETRY_MS);
+        let until = node.clock.tick().plus(10 * backoff::STORAGE_FAILURE);
         while LOADS_COUNT.load(Ordering::SeqCst) <= partitions_count {
             assert!(node.clock.tick() < until, "one is not loaded");
             FLAKY.wait_for_deadline(&service, node.clock.tick().plus_ms(100)).await;

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
-use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::oneshot;
@@ -22,14 +21,10 @@ use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
 use crate::host::thread::{Receiver, Sender};
-use crate::types::{SystemClock, Uuid, limits};
+use crate::types::{SystemClock, Uuid, backoff, limits};
 
 use super::roles::SequencedRole;
 use super::{QuorumHandle, applied_index, driver, entry};
-
-/// The backoff before retrying partitions that could not be opened or removed, for example on a
-/// full disk.
-const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A command for the applier thread. Commands run in order.
 pub enum ApplierCommand {
@@ -149,7 +144,8 @@ impl Applier {
     pub async fn run(mut self, mut queue: Receiver<ApplierCommand>) -> Result<(), ApplyError> {
         loop {
             self.publisher.partitions.watchdog().set_idle();
-            let retry_after = self.needs_retry.then_some(RETRY_BACKOFF);
+            // Partitions that could not be opened or removed are retried.
+            let retry_after = self.needs_retry.then_some(backoff::OUTAGE);
             let mut next = match queue.recv(retry_after).await {
                 Ok(first) => Some(first),
                 Err(RecvTimeoutError::Timeout) => {

@@ -16,7 +16,7 @@ use crate::controller::{
     BrokerRef, Command, ControllerError, IsrChange, IsrChangeResult, Reply, check_size,
 };
 use crate::host;
-use crate::types::{BrokerEpoch, BrokerId, ProducerId};
+use crate::types::{BrokerEpoch, BrokerId, ProducerId, backoff};
 use crate::wire::api::k30001_control::{
     ControlRequest, ControlResponse, CreateOnDemand, DONE, LATER, STALE,
 };
@@ -34,8 +34,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 const AUTO_CREATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of one request. The controller may be paused, and replaced during the wait.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause between attempts.
-const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 
 /// Sends commands to the active controller, on this node or another.
 #[derive(Clone)]
@@ -245,7 +243,7 @@ impl ControllerClient {
             }
             host::select! {
                 _ = self.quorum.roles.changed_from(role) => (),
-                () = tokio::time::sleep(RETRY_BACKOFF) => (),
+                () = tokio::time::sleep(backoff::LEADER_CHANGE) => (),
             }
         }
     }

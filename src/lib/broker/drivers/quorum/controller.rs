@@ -26,7 +26,7 @@ use crate::host;
 use crate::host::simulated::probes::Branch;
 use crate::log::DataFolder;
 use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
-use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, limits};
+use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, backoff, limits};
 
 use super::driver::DriverCommand;
 use super::elections::contacts_of;
@@ -40,8 +40,6 @@ const MEMBERS_CHECK_MS: u64 = 500;
 /// How long configured voters that have never registered count as expected brokers. A new cluster
 /// starts node by node, but a node may never start.
 const NEW_VOTERS_AWAITED_MS: u64 = 300_000;
-/// The backoff after Raft rejects a proposal.
-const PROPOSE_BACKOFF_MS: u64 = 25;
 /// Limits how often a failed automatic topic creation is logged, because clients retry it several
 /// times a second.
 const AUTO_CREATION_LOG_INTERVAL_MS: u64 = 60_000;
@@ -688,9 +686,9 @@ impl Term<'_> {
             Ok(Err(ProposeError::NotLeader)) => {
                 #[cfg(test)]
                 Branch::ProposalAfterTermEnded.reach();
-                let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
                 let role_change = self.controller.quorum.roles.changed_from(self.role);
-                let has_ended = tokio::time::timeout(backoff, role_change).await.is_ok();
+                let has_ended =
+                    tokio::time::timeout(backoff::LEADER_CHANGE, role_change).await.is_ok();
                 if has_ended { ProposalOutcome::TermEnded } else { ProposalOutcome::Retry }
             }
             Err(_) => ProposalOutcome::DriverUnavailable,

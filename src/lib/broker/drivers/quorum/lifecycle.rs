@@ -27,7 +27,7 @@ use crate::log::{DataFolder, Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
-use crate::types::{BrokerEpoch, BrokerId, Clock as _, SystemClock};
+use crate::types::{BrokerEpoch, BrokerId, Clock as _, SystemClock, backoff};
 use crate::wire::api::k30006_broker_report::LogEpoch;
 
 use super::controller::{BrokerHeartbeat, HeartbeatReply, Intent};
@@ -35,8 +35,6 @@ use super::driver::DriverCommand;
 use super::health::HealthCheck;
 use super::{ControllerClient, QuorumHandle, Role, applier, recovery, voters};
 
-/// The pause before a registration or heartbeat is retried.
-const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a node waits for its registration before it logs a warning.
 const WAITING_WARN_AFTER: Duration = Duration::from_secs(5);
 /// The number of steps into which the broker session timeout is divided for detecting isolation.
@@ -48,6 +46,8 @@ const PAUSE_MIN: Duration = Duration::from_millis(500);
 const DEATH_PROOF_TTL_MIN: Duration = Duration::from_millis(1_500);
 /// How long client requests wait for fresh metadata after a process pause.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a node that was paused checks whether it has caught up.
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a start waits for the controller to record this node's replica limit.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a start waits for the clocks of brokers that neither respond nor refuse the connection.
@@ -169,7 +169,7 @@ impl Lifecycle {
                 }
                 Ok(HeartbeatReply::Known { .. }) | Err(_) => {}
             }
-            tokio::time::sleep(RETRY_BACKOFF).await;
+            tokio::time::sleep(backoff::BROKER_HEARTBEAT).await;
         }
     }
 
@@ -367,7 +367,7 @@ impl Lifecycle {
                      one of them, or use another --node-id"
                 );
             }
-            tokio::time::sleep(RETRY_BACKOFF).await;
+            tokio::time::sleep(backoff::BROKER_HEARTBEAT).await;
         }
     }
 
@@ -421,7 +421,7 @@ impl Lifecycle {
             // Otherwise it would be assigned partitions that it never learns of, and would keep
             // leading those that have moved.
             if health.detect_stall() {
-                tokio::time::sleep(RETRY_BACKOFF).await;
+                tokio::time::sleep(backoff::BROKER_HEARTBEAT).await;
                 continue;
             }
 
@@ -481,7 +481,7 @@ impl Lifecycle {
         host::select! {
             () = tokio::time::sleep_until(sent + self.heartbeat_timing().0) => (),
             _ = self.quorum.roles.changed_from(role) => (),
-            () = fenced => tokio::time::sleep(RETRY_BACKOFF).await,
+            () = fenced => tokio::time::sleep(backoff::BROKER_HEARTBEAT).await,
         }
     }
 
@@ -566,7 +566,7 @@ impl Lifecycle {
                     }
                     break;
                 }
-                interval = RETRY_BACKOFF / 10;
+                interval = CATCH_UP_POLL_INTERVAL;
             }
         }
     }

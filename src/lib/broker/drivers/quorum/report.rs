@@ -9,7 +9,7 @@ use crate::broker::storage::capacity::replica_capacity;
 use crate::broker::to_wire;
 use crate::controller::{Annotation, Command, Reply, Trim};
 use crate::host;
-use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, backoff};
 use crate::wire::api::k30006_broker_report::{
     BrokerReportRequest, BrokerReportResponse, LogEpoch, TrimmedLog,
 };
@@ -18,7 +18,6 @@ use crate::wire::error::ErrorCode;
 use super::ControllerClient;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The number of partition replicas that fit in this node's memory.
 pub(super) fn replica_limit() -> usize {
@@ -45,7 +44,7 @@ impl ControllerClient {
             if response.is_some_and(|response| response.error_code == 0) {
                 return;
             }
-            tokio::time::sleep(RETRY_BACKOFF).await;
+            tokio::time::sleep(backoff::TRANSIENT_FAILURE).await;
         }
     }
 
@@ -58,7 +57,7 @@ impl ControllerClient {
             match response.map(|response| ErrorCode::from(response.error_code)) {
                 Some(ErrorCode::None) => return true,
                 Some(ErrorCode::FencedLeaderEpoch) => return false,
-                Some(_) | None => tokio::time::sleep(RETRY_BACKOFF).await,
+                Some(_) | None => tokio::time::sleep(backoff::TRANSIENT_FAILURE).await,
             }
         }
     }

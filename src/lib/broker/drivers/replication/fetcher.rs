@@ -22,6 +22,7 @@ use crate::host::simulated::probes::{Branch, PlantedBug};
 use crate::host::{self, Instant};
 use crate::log::{AppendError, Log};
 use crate::partition::LeaderCompaction;
+use crate::types::backoff::{self, Backoff};
 use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick, WallMs};
 use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
 use crate::wire::api::k02_list_offsets as k02;
@@ -44,8 +45,6 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 const RELEASE_RETRY_MS: u64 = 20;
 /// How many new partitions are fetched again while the waiting fetch has not returned.
 const REPEATED_PARTITIONS_MAX: usize = 256;
-/// The first backoff after a failure. It doubles up to `replica.fetch.backoff.ms`.
-const BACKOFF_MS_MIN: u64 = 10;
 /// How long one response may spend on starting leader epochs. Each start writes a file, and the
 /// leader's other partitions would fall out of the ISR while thousands are written. The remaining
 /// records are fetched again.
@@ -56,8 +55,8 @@ const SLOW_SYNC_AFTER: Duration = Duration::from_millis(5);
 /// A partition that this fetcher replicates.
 struct Followed {
     partition: Arc<Partition>,
-    /// The last backoff, or 0 after a success.
-    backoff_ms: u64,
+    /// The retries since the last success.
+    retries: u32,
 }
 
 /// What must be checkpointed before the next fetch. Each variant includes the earlier ones.
@@ -104,7 +103,7 @@ impl Fetcher {
 
     /// Replicates until dropped.
     pub(super) async fn run(mut self) {
-        let mut backoff_ms = 0;
+        let mut retries: u32 = 0;
         loop {
             self.refresh();
             self.flush().await;
@@ -116,7 +115,7 @@ impl Fetcher {
                 continue;
             }
             if self.fetch().await {
-                backoff_ms = 0;
+                retries = 0;
                 continue;
             }
 
@@ -126,15 +125,18 @@ impl Fetcher {
             for key in followed {
                 self.refresh_partition(key);
             }
-            backoff_ms = (backoff_ms * 2).clamp(BACKOFF_MS_MIN, self.backoff_ms_max());
-            let until = self.replicator.clock.tick().plus_ms(backoff_ms);
+            let delay = self.backoff().delay(retries);
+            retries = retries.saturating_add(1);
+            let until = self.replicator.clock.tick().plus(delay);
             self.session.restart();
             self.wait(Some(until)).await;
         }
     }
 
-    fn backoff_ms_max(&self) -> u64 {
-        self.replicator.metadata.config().replica_fetch_backoff_ms.max(BACKOFF_MS_MIN)
+    fn backoff(&self) -> Backoff {
+        let first = backoff::INTER_BROKER.first;
+        let max = Duration::from_millis(self.replicator.metadata.config().replica_fetch_backoff_ms);
+        Backoff { first, max: max.max(first) }
     }
 
     fn limits(&self, wait_ms: i32) -> FetchLimits {
@@ -171,7 +173,7 @@ impl Fetcher {
         let mut fresh = BTreeSet::new();
         for partition in self.inbox.take() {
             let key = (partition.topic_id(), partition.tp().partition);
-            self.followed.insert(key, Followed { partition, backoff_ms: 0 });
+            self.followed.insert(key, Followed { partition, retries: 0 });
             fresh.insert(key);
         }
         fresh.extend(self.backoffs.iter().filter(|(_, until)| **until <= now).map(|(key, _)| *key));
@@ -235,12 +237,12 @@ impl Fetcher {
     /// Suspends a partition with exponential backoff.
     fn back_off(&mut self, key: Key) {
         let now = self.replicator.clock.tick();
-        let backoff_max = self.backoff_ms_max();
+        let backoff = self.backoff();
         self.fetchable.remove(&key);
         self.changed.insert(key);
         if let Some(followed) = self.followed.get_mut(&key) {
-            followed.backoff_ms = (followed.backoff_ms * 2).clamp(BACKOFF_MS_MIN, backoff_max);
-            self.backoffs.insert(key, now.plus_ms(followed.backoff_ms));
+            self.backoffs.insert(key, now.plus(backoff.delay(followed.retries)));
+            followed.retries = followed.retries.saturating_add(1);
         }
     }
 
@@ -490,7 +492,7 @@ impl Fetcher {
     /// Resets a partition's exponential backoff and computes its next fetch.
     fn continue_after_success(&mut self, key: Key) {
         if let Some(followed) = self.followed.get_mut(&key) {
-            followed.backoff_ms = 0;
+            followed.retries = 0;
         }
         self.refresh_partition(key);
     }

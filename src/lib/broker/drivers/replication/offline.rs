@@ -4,16 +4,14 @@
 //! Once such a replica is open, it fetches and rejoins like any other follower.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::controller::{Broker, ClusterImage, IsrChange};
-use crate::types::{PartitionIndex, TopicId};
+use crate::types::{PartitionIndex, TopicId, backoff};
 
 use super::Replicator;
 
 /// Bounds the size of one metadata log entry.
 const CHANGES_PER_REQUEST_MAX: usize = 1000;
-const BACKOFF: Duration = Duration::from_secs(1);
 
 impl Replicator {
     /// Runs until dropped. Partitions are opened before an image is published, so it is enough to
@@ -33,7 +31,7 @@ impl Replicator {
                 let results = self.controller.alter_partitions(changes).await.unwrap_or_default();
                 // There may be no controller, or one that is too old to accept a resignation.
                 if !results.iter().any(|result| result.outcome.is_ok()) {
-                    tokio::time::sleep(BACKOFF).await;
+                    tokio::time::sleep(backoff::OUTAGE).await;
                     continue;
                 }
             }

@@ -16,7 +16,7 @@ use crate::broker::telemetry::incidents::Incident;
 use crate::config::share::{OffsetReset, ShareConfig};
 use crate::host;
 use crate::share::{DeadLetters, PartitionId, ShareError, SharePartition, truncate};
-use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs};
+use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs, backoff};
 use crate::wire::api::k78_share_fetch::AcknowledgementBatch;
 use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
 
@@ -28,8 +28,6 @@ use super::scan::Source;
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// A share-partition without locks or dead letters is unloaded after this long without a fetch.
 const IDLE_MS_MAX: u64 = 30_000;
-const BACKOFF_MIN: Duration = Duration::from_millis(20);
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// A failure to write dead letters is logged once it has lasted this long, so that leader changes
 /// are not, and then at an interval.
 const WARN_AFTER: Duration = Duration::from_secs(2);
@@ -314,7 +312,7 @@ impl ShareLeader {
         let group = &self.key.0;
         let runtime = &service.groups.runtime;
         let source = Source { partition: self.partition.clone(), epoch: self.epoch };
-        let mut backoff = BACKOFF_MIN;
+        let mut retries: u32 = 0;
         let mut warn_at = None;
         loop {
             let Some((letters, stored)) = self.dead_letters() else {
@@ -335,7 +333,7 @@ impl ShareLeader {
                         &service.groups.share_config(group),
                         |share| share.archive_dead_letters(&letters, end),
                     );
-                    backoff = BACKOFF_MIN;
+                    retries = 0;
                     warn_at = None;
                 }
                 Err((topic, why)) => {
@@ -351,8 +349,8 @@ impl ShareLeader {
                         };
                         runtime.partitions.notices().log_incident(&incident);
                     }
-                    tokio::time::sleep(backoff).await;
-                    backoff = BACKOFF_MAX.min(backoff * 2);
+                    tokio::time::sleep(backoff::SHARE_STATE.delay(retries)).await;
+                    retries = retries.saturating_add(1);
                 }
             }
         }
@@ -409,14 +407,14 @@ impl ShareLeader {
             supports_dead_letters: true,
         };
 
-        let mut backoff = BACKOFF_MIN;
+        let mut retries: u32 = 0;
         loop {
             let result = service.execute(operation.clone()).await;
             if matches!(result, Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) {
                 return result;
             }
-            tokio::time::sleep(backoff).await;
-            backoff = BACKOFF_MAX.min(backoff * 2);
+            tokio::time::sleep(backoff::SHARE_STATE.delay(retries)).await;
+            retries = retries.saturating_add(1);
             self.check_leadership()?;
             if operation.state.is_none()
                 && self.state.locked().is_unused(service.groups.runtime.clock.tick())

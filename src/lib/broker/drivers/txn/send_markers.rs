@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use crate::broker::drivers::coordinators::{Coordinator, CoordinatorLog};
 use crate::client::peer::PeerConnectionClass;
@@ -11,7 +10,7 @@ use crate::controller::ClusterImage;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::txn::{Event, Protocol, TxnMarkers, TxnResult};
-use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, backoff};
 use crate::wire::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic, ResponseMarker, WriteTxnMarkersRequest,
 };
@@ -19,9 +18,6 @@ use crate::wire::error::ErrorCode;
 
 use super::TxnService;
 
-/// The initial and maximum backoff between attempts.
-const BACKOFF_MIN: Duration = Duration::from_millis(10);
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// The WriteTxnMarkers version that carries the transaction protocol version.
 const VERSION: i16 = 2;
 
@@ -36,7 +32,7 @@ pub(super) async fn write(
     marking: TxnMarkers,
 ) {
     let mut remaining = marking.partitions.clone();
-    let mut backoff = BACKOFF_MIN;
+    let mut retries: u32 = 0;
     loop {
         {
             let Some(service) = service.upgrade() else { return };
@@ -55,8 +51,8 @@ pub(super) async fn write(
                 return;
             }
         }
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
+        tokio::time::sleep(backoff::INTER_BROKER.delay(retries)).await;
+        retries = retries.saturating_add(1);
     }
 }
 

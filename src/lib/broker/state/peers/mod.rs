@@ -34,7 +34,7 @@ use crate::client::peer::{
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
-use crate::types::{BrokerId, Uuid};
+use crate::types::{BrokerId, Uuid, backoff};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 use crate::wire::api::{ApiKey, Request};
 
@@ -46,9 +46,6 @@ const PERSISTENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_millis(50);
 /// The ApiVersions version with an empty request body.
 const PING_VERSION: i16 = 0;
-/// The initial and maximum backoff between reconnects.
-const BACKOFF_MIN: Duration = Duration::from_millis(10);
-const BACKOFF_MAX: Duration = Duration::from_millis(250);
 
 /// Which peers are reachable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -521,7 +518,7 @@ impl Peers {
     /// Maintains the persistent connection to a peer until the peer is forgotten. Calls
     /// `on_rejected` with the address and the reason for each failed handshake.
     pub async fn watch(&self, to: BrokerId, on_rejected: impl Fn(&str, HandshakeError)) {
-        let mut backoff = BACKOFF_MIN;
+        let mut retries: u32 = 0;
         let Ok((_, called)) = self.address(to) else { return };
         // A peer that was forgotten and added again has a new watch task.
         while let Some((address, _)) =
@@ -555,10 +552,10 @@ impl Peers {
                 Ok(connection) => {
                     let since = Instant::now();
                     self.hold_connection(to, connection).await;
-                    if since.elapsed() > BACKOFF_MAX {
+                    if since.elapsed() > backoff::PEER_RECONNECT.max {
                         // Reconnect without a backoff, because a refusal is the proof that the peer
                         // has exited.
-                        backoff = BACKOFF_MIN;
+                        retries = 0;
                         continue;
                     }
                 }
@@ -569,9 +566,10 @@ impl Peers {
                 Err(_) => (),
             }
 
+            let delay = backoff::PEER_RECONNECT.delay(retries);
             host::select! {
-                () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(BACKOFF_MAX),
-                () = called.notified() => backoff = BACKOFF_MIN,
+                () = tokio::time::sleep(delay) => retries = retries.saturating_add(1),
+                () = called.notified() => retries = 0,
             }
         }
     }
@@ -620,7 +618,7 @@ impl Peers {
     /// second process, such as the machine that the caller has replaced.
     async fn dial_until_reachable(&self, to: BrokerId) -> Result<PeerConnection, PeerError> {
         loop {
-            tokio::time::sleep(BACKOFF_MAX).await;
+            tokio::time::sleep(backoff::PEER_RECONNECT.max).await;
             let (address, _) = self.address(to)?;
             let is_registered = |known: &PeerState| known.registered == Some(known.incarnation);
             if self.known().get(&to).is_some_and(is_registered) {

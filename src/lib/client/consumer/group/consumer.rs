@@ -13,8 +13,9 @@ use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol, is_fenced, random_member_id};
 use crate::client::admin::Membership;
 use crate::client::consumer::millis;
-use crate::client::{Client, ClientError, ConnectionClass, Target, exponential};
+use crate::client::{Client, ClientError, ConnectionClass, Target};
 use crate::host::Instant;
+use crate::types::backoff::Backoff;
 use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
@@ -270,7 +271,7 @@ impl ConsumerProtocol {
         } else {
             Duration::MAX
         };
-        exponential(first, Duration::MAX, self.member.failures)
+        Backoff { first, max: Duration::MAX }.delay(self.member.failures)
     }
 
     /// Builds a heartbeat. It omits the fields that the coordinator is known to have.

@@ -15,7 +15,7 @@ use super::{Interrupt, run};
 use crate::client::admin::Membership;
 use crate::client::consumer::Event;
 use crate::client::consumer::state::Shared;
-use crate::client::{Client, ClientError, Cluster, ErrorCode, GroupProtocol, Topics, backoff};
+use crate::client::{Client, ClientError, Cluster, ErrorCode, GroupProtocol, Topics};
 use crate::host::{self, Instant};
 use crate::types::{TopicName, TopicPartition};
 
@@ -259,8 +259,7 @@ impl Member {
             .await;
         }
         let config = self.client.config();
-        tokio::time::sleep(backoff(config.retry_backoff, config.retry_backoff_max, self.failures))
-            .await;
+        tokio::time::sleep(config.retry_policy().jittered(self.failures)).await;
         self.failures = self.failures.saturating_add(1);
     }
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Shared;
-use crate::client::backoff::backoff;
 use crate::client::consumer::group::{Interrupt, Protocol, is_fenced};
 use crate::client::{ClientError, CoordinatorKey, ErrorCode, Target};
+use crate::types::backoff::Backoff;
 use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 const JOIN_EPOCH: i32 = 0;
@@ -69,7 +69,7 @@ impl ShareProtocol {
         let delay = if self.has_all_topics {
             self.interval
         } else {
-            backoff(INTERVAL_MIN, self.interval, self.early_heartbeats / 2)
+            Backoff { first: INTERVAL_MIN, max: self.interval }.jittered(self.early_heartbeats / 2)
         };
         self.early_heartbeats =
             if self.has_all_topics { 0 } else { self.early_heartbeats.saturating_add(1) };

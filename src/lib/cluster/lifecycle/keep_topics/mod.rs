@@ -22,13 +22,12 @@ use crate::cluster::fetches::consumer_fetches;
 use crate::cluster::monitor::operator::{Bound, Group, Offsets, Operator, OperatorError};
 use crate::cluster::store::home::{SEEDING, io_error_at};
 use crate::cluster::{Cluster, ClusterError, Environment, State, Topic};
-use crate::types::{BrokerId, Clock as _, SystemClock, TopicName, TopicPartition};
+use crate::types::{BrokerId, Clock as _, SystemClock, TopicName, TopicPartition, backoff};
 use lag::{Commits, Response, lagging_consumers};
 
 const SCHEMAS_TOPIC: &str = "_schemas";
 /// How long failed requests are retried. Leaders may still be moving after a fault.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long to wait for a member whose position is unknown.
 const UNKNOWN_POSITION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -91,7 +90,7 @@ impl Cluster {
                     let context = Path::new("cannot empty the topics");
                     return Err(io_error_at(context)(io::Error::other(error)));
                 }
-                Err(AttemptError::Retriable(_)) => sleep(RETRY_INTERVAL).await,
+                Err(AttemptError::Retriable(_)) => sleep(backoff::LEADER_CHANGE).await,
             }
         };
         if emptied.is_err() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use klog::client::ClientError;
 use klog::toolkit::format::terminal::Rendering;
 use klog::types::TopicName;
+use klog::types::backoff::Backoff;
 
 use crate::cmd::consume::args::ConsumeArgs;
 use crate::cmd::consume::options::{Layout, Options, first_given};
@@ -68,9 +69,8 @@ impl ExecOptions {
 
     /// Returns the delay after this many consecutive failures.
     pub fn retry_delay(&self, failures: u32) -> Duration {
-        self.retry_delay
-            .saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)))
-            .min(RETRY_DELAY_MAX.max(self.retry_delay))
+        let first = self.retry_delay;
+        Backoff { first, max: RETRY_DELAY_MAX.max(first) }.delay(failures.saturating_sub(1))
     }
 
     /// Adapts the printer's options, so that a command gets the exact bytes whatever klog's stdout
