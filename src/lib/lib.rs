@@ -4,6 +4,7 @@
     allow(dead_code, unused_imports, reason = "some items serve only the optional modules")
 )]
 
+mod accept;
 pub mod access;
 pub mod broker;
 pub mod client;

@@ -20,6 +20,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host", &[]),
     ("types", &["host"]),
     ("os", &["host", "types"]),
+    ("accept", &["host", "types", "os"]),
     ("wire", &["types"]),
     ("config", &["types"]),
     ("access", &["types"]),
@@ -41,6 +42,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "host",
             "types",
             "os",
+            "accept",
             "wire",
             "config",
             "access",
@@ -57,9 +59,9 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("toolkit", &["types", "os", "config", "schema", "client"]),
-    ("http", &["host", "os", "client"]),
+    ("http", &["host", "os", "accept", "client"]),
     ("registry", &["types", "os", "config", "schema", "client", "http"]),
-    ("cluster", &["types", "os", "wire", "config", "fault", "log", "client", "broker"]),
+    ("cluster", &["types", "os", "accept", "wire", "config", "fault", "log", "client", "broker"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
     (
         "sim",
@@ -106,8 +108,10 @@ const BINARY_ORDER: &[&str] = &[
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
 /// Modules in which futures may be awaited.
-const ASYNC: &[&str] =
-    &["host", "sim", "client", "broker", "cluster", "toolkit", "http", "registry", "console"];
+const ASYNC: &[&str] = &[
+    "host", "accept", "sim", "client", "broker", "cluster", "toolkit", "http", "registry",
+    "console",
+];
 /// Parts of names that exist only on some systems. `.ci/macos` finds any others, but takes minutes.
 const SYSTEM_SPECIFIC: &[&str] = &[
     "target_os",

@@ -19,9 +19,9 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::accept::AcceptLoop;
 use crate::host::net::TcpStream;
 use crate::os::Acceptor;
 pub use tls::ServerTls;
@@ -30,8 +30,6 @@ pub use tls::ServerTls;
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// How long a client may leave a response unread.
 const WRITE_TIMEOUT_MS: u32 = 60_000;
-/// The pause after `accept` fails, for example for lack of file descriptors.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// A connection with or without TLS.
 trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -89,33 +87,18 @@ async fn serve_within(
     stop: impl Future<Output = ()>,
 ) {
     let close = watch::Sender::new(());
-    let mut connections = JoinSet::new();
-    let mut stop = pin!(stop);
-    loop {
-        let accepted = tokio::select! {
-            () = &mut stop => break,
-            Some(_) = connections.join_next() => continue,
-            accepted = listener.accept(), if connections.len() < limits.connections_max => accepted,
-        };
-        match accepted {
-            Ok((stream, _)) => {
-                let connection = serve_connection(
-                    limits,
-                    stream,
-                    tls.clone(),
-                    router.clone(),
-                    close.subscribe(),
-                );
-                connections.spawn(connection.boxed());
-            }
-            Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
-        }
+    let mut connections = AcceptLoop::new(limits.connections_max);
+    let serve = |stream, _| {
+        serve_connection(limits, stream, tls.clone(), router.clone(), close.subscribe()).boxed()
+    };
+    tokio::select! {
+        () = stop => (),
+        () = connections.run(&mut listener, serve) => (),
     }
 
     drop(listener);
     drop(close);
-    let drain = async { while connections.join_next().await.is_some() {} };
-    let _ = timeout(limits.drain_timeout, drain).await;
+    let _ = timeout(limits.drain_timeout, connections.drain()).await;
 }
 
 async fn serve_connection(

@@ -4,7 +4,7 @@
 use super::{assert_none, sources};
 
 /// The modules that a simulated node or client runs.
-const SIMULATED: &[&str] = &["broker", "client", "log", "partition", "types"];
+const SIMULATED: &[&str] = &["accept", "broker", "client", "log", "partition", "types"];
 
 /// Each source of nondeterminism, and the files that may use it because no simulation runs them or
 /// because the use has no effect on a run.

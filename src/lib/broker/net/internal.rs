@@ -1,16 +1,17 @@
 //! The inter-broker listener. A caller must prove that it knows the cluster secret before it can
 //! send a request.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use tokio_rustls::rustls::ServerConnection;
 
+use crate::accept::AcceptLoop;
 use crate::broker::api::node::Node;
 use crate::broker::state::peers::{ConnectionNumber, IncomingPeer};
 use crate::client::peer::{PeerConnectionClass, enable_dead_peer_detection};
-use crate::host::JoinSet;
 use crate::host::net::TcpStream;
 use crate::os::Acceptor;
 
@@ -19,20 +20,14 @@ use super::pending::PendingConnections;
 
 /// The time that a caller has to authenticate.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause after `accept` fails.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Accepts inter-broker connections until dropped, which also closes them.
 pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
     let mut pending = PendingConnections::default();
-    let mut serving = JoinSet::new();
-    for number in (0..).map(ConnectionNumber) {
-        while serving.try_join_next().is_some() {}
-        let Ok((mut stream, from)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-
+    let mut accepted_count = 0;
+    let serve = |mut stream: TcpStream, from: SocketAddr| {
+        let number = ConnectionNumber(accepted_count);
+        accepted_count += 1;
         let slot = pending.enter(from.ip());
         let node = node.clone();
         let supervisor = node.tasks.supervisor().clone();
@@ -51,8 +46,9 @@ pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
                 None => serving.await,
             }
         });
-        serving.spawn(supervisor.connection(connection).boxed());
-    }
+        supervisor.connection(connection).boxed()
+    };
+    AcceptLoop::unlimited().run(&mut listener, serve).await;
 }
 
 /// Authenticates a caller, or returns `None`. For a peer's persistent connection, also returns the

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use futures_util::FutureExt as _;
 use hyper::header::{AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -18,11 +19,11 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::credentials::{ISSUER_KEY, key_pair};
+use crate::accept::AcceptLoop;
 use crate::client::{ClientError, KeyStore, Password, SecurityConfig};
 use crate::cluster::monitor::probe;
 use crate::cluster::store::home::io_error_at;
@@ -67,7 +68,8 @@ impl TokenIssuer {
         Ok(TokenIssuer { home: home.clone(), key })
     }
 
-    /// Serves POST requests to any path until the listener fails. With a keystore, it serves HTTPS.
+    /// Serves POST requests to any path until dropped. With a keystore, it serves HTTPS, and fails
+    /// if the keystore cannot be loaded.
     pub async fn serve(
         self,
         mut listener: Acceptor,
@@ -75,21 +77,20 @@ impl TokenIssuer {
     ) -> io::Result<()> {
         let tls: Option<TlsAcceptor> = keystore.map(KeyStore::acceptor).transpose()?;
         let issuer = Arc::new(self);
-        let mut connections = JoinSet::new();
-        loop {
-            if connections.len() == CONNECTIONS_MAX {
-                connections.join_next().await;
-            }
-            let (stream, _) = listener.accept().await?;
+        let mut connections = AcceptLoop::new(CONNECTIONS_MAX);
+        let accepting = connections.run(&mut listener, |stream, _| {
             let issuer = Arc::clone(&issuer);
             let tls = tls.clone();
-            connections.spawn(timeout(CONNECTION_TIMEOUT, async move {
+            let connection = async move {
                 match tls {
                     Some(tls) => issuer.serve_connection(tls.accept(stream).await?).await,
                     None => issuer.serve_connection(stream).await,
                 }
-            }));
-        }
+            };
+            timeout(CONNECTION_TIMEOUT, connection).map(|_| ()).boxed()
+        });
+        accepting.await;
+        Ok(())
     }
 
     async fn serve_connection(

@@ -4,11 +4,13 @@
 mod metrics;
 
 use std::io::Cursor;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE};
 use hyper::server::conn::http1;
@@ -18,13 +20,14 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
 use tokio::sync::{Semaphore, mpsc};
 
+use crate::accept::AcceptLoop;
 use crate::broker::api::node::Node;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::disk::DiskState;
 use crate::broker::storage::partition::PartitionSet;
 use crate::controller::{Broker, ClusterImage};
+use crate::host;
 use crate::host::net::TcpStream;
-use crate::host::{self, JoinSet};
 use crate::log::{Log, RepairStage};
 use crate::os::Acceptor;
 use crate::types::limits;
@@ -33,8 +36,6 @@ use super::pending::{PendingConnection, PendingConnections};
 
 /// The time allowed for a connection to send its request and read the response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
-/// The pause after `accept` fails, for example for lack of file descriptors.
-const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 const METRICS_PATH: &str = "/metrics";
 
 struct Endpoints {
@@ -50,21 +51,14 @@ pub async fn serve(mut listener: Acceptor, node: Arc<Node>) {
     let supervisor = node.tasks.supervisor().clone();
     let scrapes = Arc::new(Semaphore::new(limits::MONITOR_CALLS_MAX));
     let endpoints = Arc::new(Endpoints { node, scrapes, has_caught_up: AtomicBool::new(false) });
-    let mut connections = JoinSet::new();
     let mut pending = PendingConnections::default();
-    loop {
-        while connections.try_join_next().is_some() {}
-        let Ok((stream, from)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_BACKOFF).await;
-            continue;
-        };
-        let serving =
-            Box::pin(endpoints.clone().serve_connection(stream, pending.enter(from.ip())));
-        connections.spawn(tokio::time::timeout(
-            CONNECTION_TIMEOUT,
-            supervisor.clone().connection(serving),
-        ));
-    }
+    let serve = |stream: TcpStream, from: SocketAddr| {
+        let slot = pending.enter(from.ip());
+        let serving = Box::pin(endpoints.clone().serve_connection(stream, slot));
+        let supervised = supervisor.clone().connection(serving);
+        tokio::time::timeout(CONNECTION_TIMEOUT, supervised).map(|_| ()).boxed()
+    };
+    AcceptLoop::unlimited().run(&mut listener, serve).await;
 }
 
 impl Endpoints {
