@@ -128,7 +128,6 @@ use futures_util::future::BoxFuture;
 mod address_map;
 mod admin;
 pub(crate) mod blocking;
-mod compat;
 mod concurrent;
 mod config;
 mod connection;
@@ -172,7 +171,6 @@ pub use admin::{
     QuotaOwner, Reassignment, ScramCredential, ShareOffset, TransactionFilter, TransactionInfo,
     TransactionListing,
 };
-pub use compat::*;
 pub use concurrent::{concurrently, try_concurrently};
 pub use config::{
     Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset,
