@@ -10,7 +10,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use klog::client::{ConnectProperty, Isolation};
+use klog::client::{Isolation, Property};
 pub use klog::config::items;
 use klog::toolkit::format::time::parse_duration;
 use klog::types::{BrokerId, limits};
@@ -64,7 +64,7 @@ impl ConnectionArgs {
     /// Moves the flags that stand for a property into [`Self::property`]. All address map entries
     /// become one value.
     pub fn with_flags_as_properties(mut self) -> ConnectionArgs {
-        let map_prefix = format!("{}=", ConnectProperty::ADDRESS_MAP);
+        let map_prefix = format!("{}=", Property::ADDRESS_MAP);
         // An empty value removes the earlier entries, so it stays separate.
         let start =
             self.property.iter().rposition(|property| *property == map_prefix).unwrap_or_default();
@@ -77,9 +77,9 @@ impl ConnectionArgs {
             .collect();
         entries.append(&mut self.address_map);
         let flags = [
-            (ConnectProperty::ADDRESS_MAP, (!entries.is_empty()).then(|| entries.join(","))),
-            (ConnectProperty::PROXY, self.proxy.take()),
-            (ConnectProperty::PASSWORD_COMMAND, self.password_command.take()),
+            (Property::ADDRESS_MAP, (!entries.is_empty()).then(|| entries.join(","))),
+            (Property::PROXY, self.proxy.take()),
+            (Property::PASSWORD_COMMAND, self.password_command.take()),
         ];
         self.property
             .extend(flags.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", value?))));

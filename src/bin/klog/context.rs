@@ -1,6 +1,6 @@
 //! The state that every subcommand receives.
 
-use klog::client::ConnectProperty;
+use klog::client::Property;
 
 use crate::args::ConnectionArgs;
 use crate::error::hints::format_flag;
@@ -31,8 +31,8 @@ impl Context {
         let flag = |name, key| {
             format_flag(name, self.connection.property(key).filter(|value| !value.contains('@')))
         };
-        let route = flag("--proxy", ConnectProperty::PROXY)
-            + &flag("--address-map", ConnectProperty::ADDRESS_MAP);
+        let route =
+            flag("--proxy", Property::PROXY) + &flag("--address-map", Property::ADDRESS_MAP);
         self.out.hints.set_broker_flags(brokers, profile.as_deref(), file.as_deref(), &route);
     }
 }

@@ -165,8 +165,11 @@ mod tests {
 
     #[test]
     fn repeated_cause_is_printed_once() {
-        let error =
-            ClientError::Connect { address: "h:1".to_owned(), source: io::Error::other("refused") };
+        let error = ClientError::Connect {
+            address: "h:1".to_owned(),
+            source: io::Error::other("refused"),
+            cause: None,
+        };
         assert_eq!(
             classify(&anyhow::Error::from(error).context("asking")).message,
             "asking: cannot connect to h:1: refused"

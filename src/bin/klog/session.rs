@@ -101,12 +101,12 @@ impl Session {
 
     fn connect(
         runtime: Runtime,
-        SessionConfig { client, options, is_tunneled, brokers, out, .. }: SessionConfig,
+        SessionConfig { client, is_tunneled, brokers, out, .. }: SessionConfig,
     ) -> anyhow::Result<Session> {
         client.security.check_files()?;
-        out.hints.spelling.set_connection(&client, &options);
+        out.hints.spelling.set_connection(&client);
         let client = runtime
-            .block_on(Client::connect_with(client, &options))
+            .block_on(Client::connect(client))
             .map_err(|error| connect_error(error, &brokers, out))?;
         Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{BrokerInfo, Cluster, ConfigError, ConnectProperty};
+use super::{BrokerInfo, Cluster, ConfigError, Property};
 use crate::config::items;
 use crate::types::{HostPort, join_host_port, split_host_port, with_brackets};
 
@@ -15,7 +15,7 @@ const SUGGESTED_ENTRIES_MAX: usize = 12;
 const NO_PORT: u16 = 0;
 
 /// The entries of `address.map`.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct AddressMap {
     entries: Vec<Entry>,
     /// Whether brokers may share an address, because a TLS router there selects one by the server
@@ -23,7 +23,7 @@ pub(super) struct AddressMap {
     pub uses_sni: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct Entry {
     /// Matches any host that ends with that of `advertised`.
     is_wildcard: bool,
@@ -70,7 +70,7 @@ impl AddressMap {
                 && other.address != broker.address
             {
                 return Err(ConfigError::BadValue {
-                    key: ConnectProperty::ADDRESS_MAP,
+                    key: Property::ADDRESS_MAP,
                     value: format!("{}={reachable},{}={reachable}", other.address, broker.address),
                     expected: format!(
                         "a separate address for each broker, but it sends brokers {} and {} to \

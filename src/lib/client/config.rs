@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::route::RouteConfig;
 use super::security::SecurityConfig;
 use crate::config::items;
 
@@ -9,6 +10,19 @@ use crate::config::items;
 /// [`ClientConfig::set`].
 ///
 /// Defaults match Kafka's unless a field says otherwise.
+///
+/// # Examples
+///
+/// ```
+/// use klog::client::ClientConfig;
+///
+/// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let mut config = ClientConfig::new("SASL_SSL://b-1.demo.kafka.eu-west-1.amazonaws.com:9098");
+/// config.set("sasl.mechanism", "AWS_MSK_IAM")?;
+/// config.set("proxy.url", "socks5://127.0.0.1:1080")?;
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientConfig {
     /// `bootstrap.servers`: addresses as `host:port`. The port defaults to 9092.
@@ -48,6 +62,8 @@ pub struct ClientConfig {
     /// `allow.auto.create.topics`: whether a producer may auto-create a missing topic. Consumers
     /// never do. Default: false.
     pub allow_auto_create: bool,
+    /// The proxy and the address map.
+    pub route: RouteConfig,
     /// TLS and SASL configuration.
     pub security: SecurityConfig,
     /// Configuration of producers created from this client.
@@ -276,6 +292,7 @@ impl Default for ClientConfig {
             retry_backoff_max: Duration::from_secs(1),
             metadata_age_max: Duration::from_secs(300),
             allow_auto_create: false,
+            route: RouteConfig::default(),
             security: SecurityConfig::default(),
             producer: ProducerConfig::default(),
             consumer: ConsumerConfig::default(),

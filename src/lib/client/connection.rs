@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use self::transport::{Outgoing, Transport, TransportState};
 use super::connector::Connector;
 use super::sasl::{CredentialProvider, Credentials, SaslSession};
-use super::{ClientConfig, ClientError, Diagnostics, SecurityConfig, concurrent};
+use super::{ClientConfig, ClientError, SecurityConfig, concurrent};
 use crate::types::{CollectMap as _, limits};
 use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::wire::api::{ApiKey, Request};
@@ -49,7 +49,6 @@ pub struct Connection {
     /// Set if the broker requires re-authentication.
     sasl_session: Option<SaslSession>,
     throttled_ms: AtomicU64,
-    diagnostics: Diagnostics,
 }
 
 /// A submitted request. [`Connection::receive`] awaits its response.
@@ -106,12 +105,8 @@ impl<R: Request> Pending<R> {
 
 impl Connection {
     /// Opens a connection that belongs to no [`Client`](super::Client).
-    pub async fn open(
-        address: &str,
-        config: &ClientConfig,
-        connector: &Connector,
-    ) -> Result<Connection, ClientError> {
-        connector.connect(address, config).await
+    pub async fn open(address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
+        Connector::new(config).connect(address, config).await
     }
 
     /// Takes over a connected socket. `reset_on_close` sets its linger time to zero.
@@ -120,7 +115,6 @@ impl Connection {
         reset_on_close: fn(&S) -> io::Result<()>,
         address: &str,
         config: &ClientConfig,
-        diagnostics: Diagnostics,
     ) -> Connection {
         let state = Arc::<TransportState>::default();
         let (queue, receiver) = mpsc::channel(limits::REQUESTS_QUEUED_MAX);
@@ -136,7 +130,6 @@ impl Connection {
             features: BTreeMap::new(),
             sasl_session: None,
             throttled_ms: AtomicU64::new(0),
-            diagnostics,
         }
     }
 
@@ -194,10 +187,6 @@ impl Connection {
     /// Returns the broker's `host:port`, as configured or advertised.
     pub fn address(&self) -> &str {
         &self.address
-    }
-
-    pub(super) fn diagnostics(&self) -> &Diagnostics {
-        &self.diagnostics
     }
 
     /// Returns the API versions that the broker supports.
@@ -450,12 +439,11 @@ impl Connection {
     }
 
     fn disconnected(&self, api: ApiKey) -> ClientError {
-        self.diagnostics
-            .record_connect(&self.address, self.state.closed.get().and_then(|closed| closed.cause));
         ClientError::Disconnected {
             address: self.address.clone(),
             api: api.name(),
             reason: self.close_reason().unwrap_or("closed").to_owned(),
+            cause: self.state.closed.get().and_then(|closed| closed.cause),
         }
     }
 
@@ -530,8 +518,7 @@ mod tests {
         reset_on_close: fn(&S) -> io::Result<()>,
     ) -> Connection {
         let config = ClientConfig { request_timeout: TIMEOUT, ..ClientConfig::default() };
-        let mut connection =
-            Connection::start(socket, reset_on_close, "h:1", &config, Diagnostics::default());
+        let mut connection = Connection::start(socket, reset_on_close, "h:1", &config);
         connection.apis = [(ApiKey::Heartbeat, ApiKey::Heartbeat.versions())].into();
         connection
     }

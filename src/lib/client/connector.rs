@@ -16,10 +16,7 @@ use tokio::time::timeout;
 use super::blocking::run_detached;
 use super::sasl::{CredentialProvider, Credentials, RATE_LIMITED};
 use super::socks::SocksProxy;
-use super::{
-    Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics,
-    security,
-};
+use super::{Boxed, ClientConfig, ClientError, ConnectFailure, Connection, security};
 use crate::host::net::TcpStream;
 use crate::host::{Instant, JoinSet};
 use crate::os::socket::{Keepalive, set_keepalive};
@@ -35,7 +32,7 @@ const DNS_TIMEOUT_MIN: Duration = Duration::from_secs(12);
 const KEEPALIVE_IDLE_S: u32 = 60;
 
 /// Opens a client's connections, and holds the state that they share.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Connector {
     credentials: Arc<CredentialProvider>,
 }
@@ -50,12 +47,8 @@ struct Route {
 }
 
 impl Connector {
-    pub fn new(options: ConnectOptions) -> Connector {
-        Connector { credentials: Arc::new(CredentialProvider::new(options)) }
-    }
-
-    pub fn options(&self) -> &ConnectOptions {
-        &self.credentials.options
+    pub fn new(config: &ClientConfig) -> Connector {
+        Connector { credentials: Arc::new(CredentialProvider::new(config.route.proxy.clone())) }
     }
 
     /// Connects to the first IP address of `address` (`host:port`) that responds, and
@@ -91,12 +84,11 @@ impl Connector {
         config: &'a ClientConfig,
     ) -> Boxed<'a, Connection> {
         Box::pin(async move {
-            let options = self.options();
             let security = &config.security;
             let get_credentials = || Credentials::get(address, security, &self.credentials);
             // Commands run first, because a broker would close an unauthenticated connection while
             // one prompts for input.
-            let early = if security.login && options.supplies_credentials(security) {
+            let early = if security.login && security.has_external_credentials() {
                 Some(get_credentials().await?)
             } else {
                 None
@@ -104,8 +96,8 @@ impl Connector {
 
             let route = Route {
                 address: address.to_owned(),
-                mapped: options.address_map.get(address),
-                proxy: options.proxy.clone(),
+                mapped: config.route.address_map.get(address),
+                proxy: config.route.proxy.clone(),
             };
             let mut connection = self.open(Arc::new(route), config).await?;
             if security.login {
@@ -124,20 +116,18 @@ impl Connector {
         route: Arc<Route>,
         config: &ClientConfig,
     ) -> Result<Connection, ClientError> {
-        let address = route.address.as_str();
-        let diagnostics = &self.options().diagnostics;
         let dns_timeout = config.connect_timeout.max(DNS_TIMEOUT_MIN);
         let Ok(resolved) = timeout(dns_timeout, resolve(route.first_hop())).await else {
-            diagnostics.record_connect(address, Some(ConnectFailure::DnsTimeout));
-            return Err(
-                route.first_hop_error(timed_out("the DNS lookup returned no address", dns_timeout))
-            );
+            let source = timed_out("the DNS lookup returned no address", dns_timeout);
+            return Err(ClientError::Connect {
+                address: route.address.clone(),
+                source: route.blame_first_hop(source),
+                cause: Some(ConnectFailure::DnsTimeout),
+            });
         };
 
         let config = Arc::new(config.clone());
-        let attempt = |candidate| {
-            handshake(candidate, Arc::clone(&route), Arc::clone(&config), diagnostics.clone())
-        };
+        let attempt = |candidate| handshake(candidate, Arc::clone(&route), Arc::clone(&config));
         let rank = |error: &_| {
             if let ClientError::Connect { source, .. } = error {
                 Rank::of(source)
@@ -151,10 +141,7 @@ impl Connector {
                 .map_err(|error| error.unwrap_or_else(|| route.first_hop_error(no_addresses()))),
             Err(source) => Err(route.first_hop_error(source)),
         };
-        match result {
-            Ok(connection) => Ok(connection),
-            Err(error) => Err(route.record(error, diagnostics)),
-        }
+        result.map_err(|error| route.explain(error))
     }
 }
 
@@ -170,30 +157,22 @@ impl Route {
     }
 
     fn first_hop_error(&self, source: io::Error) -> ClientError {
-        connect_error(
-            &self.address,
-            if let Some(proxy) = &self.proxy { proxy.unusable(&source) } else { source },
-        )
+        connect_error(&self.address, self.blame_first_hop(source))
     }
 
-    /// Records the cause of a failure to connect, and adds the mapped address to the error.
-    fn record(&self, error: ClientError, diagnostics: &Diagnostics) -> ClientError {
-        // An established connection records its own failures.
-        let ClientError::Connect { source, .. } = error else { return error };
-        // Only the TLS handshake reads from the broker before the connection is established.
-        let is_eof = source.kind() == io::ErrorKind::UnexpectedEof;
-        let cause = ConnectFailure::from_io(&source)
-            .or(is_eof.then_some(ConnectFailure::TlsHandshakeClosed));
-        diagnostics.record_connect(
-            &self.address,
-            cause.or(self.mapped.as_ref().map(|_| ConnectFailure::MappedAddress)),
-        );
-        match &self.mapped {
-            Some(mapped) => connect_error(
-                &self.address,
-                io::Error::new(source.kind(), format!("mapped to {mapped}: {source}")),
-            ),
-            None => connect_error(&self.address, source),
+    /// Names the proxy in the error, if that is the first hop.
+    fn blame_first_hop(&self, source: io::Error) -> io::Error {
+        if let Some(proxy) = &self.proxy { proxy.unusable(&source) } else { source }
+    }
+
+    /// Adds the mapped address to a failure to connect.
+    fn explain(&self, error: ClientError) -> ClientError {
+        let Some(mapped) = &self.mapped else { return error };
+        let ClientError::Connect { address, source, cause } = error else { return error };
+        ClientError::Connect {
+            address,
+            source: io::Error::new(source.kind(), format!("mapped to {mapped}: {source}")),
+            cause: cause.or(Some(ConnectFailure::MappedAddress)),
         }
     }
 }
@@ -206,7 +185,6 @@ async fn handshake(
     candidate: SocketAddr,
     route: Arc<Route>,
     config: Arc<ClientConfig>,
-    diagnostics: Diagnostics,
 ) -> Result<Connection, ClientError> {
     let address = route.address.as_str();
     let failed = |source| connect_error(address, source);
@@ -228,15 +206,9 @@ async fn handshake(
         )
         .await;
         let stream = secured.map_err(|_| expired("no TLS handshake"))?.map_err(failed)?;
-        Connection::start(
-            stream,
-            |stream| stream.get_ref().0.set_zero_linger(),
-            address,
-            &config,
-            diagnostics,
-        )
+        Connection::start(stream, |stream| stream.get_ref().0.set_zero_linger(), address, &config)
     } else {
-        Connection::start(stream, TcpStream::set_zero_linger, address, &config, diagnostics)
+        Connection::start(stream, TcpStream::set_zero_linger, address, &config)
     };
 
     match timeout(config.connect_timeout, connection.negotiate_versions()).await {
@@ -345,7 +317,11 @@ impl Rank {
 }
 
 fn connect_error(address: &str, source: io::Error) -> ClientError {
-    ClientError::Connect { address: address.to_owned(), source }
+    // Only the TLS handshake reads from the broker before the connection is established.
+    let is_eof = source.kind() == io::ErrorKind::UnexpectedEof;
+    let cause =
+        ConnectFailure::from_io(&source).or(is_eof.then_some(ConnectFailure::TlsHandshakeClosed));
+    ClientError::Connect { address: address.to_owned(), source, cause }
 }
 
 fn timed_out(what: &str, after: Duration) -> io::Error {

@@ -1,32 +1,12 @@
-//! The typed causes of connection and authentication failures, which
-//! [`ClientError`](super::ClientError) carries only as text.
+//! The typed causes of connection and authentication failures, with which an application can
+//! suggest a fix without parsing error messages.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex};
 
 use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
-use super::lock;
 use super::security::CaUsedAsEndEntity;
 use super::socks::ProxyError;
-
-/// Brokers can advertise any number of addresses over time.
-const SERVERS_MAX: usize = 1024;
-
-/// Records the cause of each server's latest failure, so that an application can suggest a fix
-/// without parsing error messages.
-///
-/// It is part of [`ConnectOptions`](super::ConnectOptions). After an error, look up the server that
-/// the error names. Clones share their records, and several clients can use one instance.
-#[derive(Clone, Debug, Default)]
-pub struct Diagnostics(Arc<Mutex<BTreeMap<String, Failures>>>);
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Failures {
-    connect: Option<ConnectFailure>,
-    auth: Option<AuthFailure>,
-}
 
 /// Why a connection failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,49 +67,20 @@ pub enum AuthFailure {
     Token,
     /// The broker rejected the username or password.
     Credentials,
-    /// `sasl.password.command` failed.
-    Command,
-    /// No valid AWS credentials were found.
-    AwsCredentials,
     /// The broker rejected the signed IAM request.
     AwsIam,
 }
 
-impl Diagnostics {
-    /// Returns the cause of the latest failed connection to `server`, or `None` if it has no
-    /// [`ConnectFailure`].
-    ///
-    /// `server` is an address in [`NoBroker`](super::ClientError::NoBroker), or the source in
-    /// [`NoToken`](super::ClientError::NoToken).
-    pub fn connect_failure(&self, server: &str) -> Option<ConnectFailure> {
-        lock(&self.0).get(server)?.connect
-    }
-
-    /// Returns the cause of the latest failed authentication to `server`, or `None` if it has no
-    /// [`AuthFailure`].
-    ///
-    /// `server` is the address in [`Login`](super::ClientError::Login), or the source in
-    /// [`NoToken`](super::ClientError::NoToken).
-    pub fn auth_failure(&self, server: &str) -> Option<AuthFailure> {
-        lock(&self.0).get(server)?.auth
-    }
-
-    /// `None` stands for any other cause, and replaces the previous one too.
-    pub(super) fn record_connect(&self, server: &str, cause: Option<ConnectFailure>) {
-        self.update(server, |failures| failures.connect = cause);
-    }
-
-    pub(super) fn record_auth(&self, server: &str, cause: Option<AuthFailure>) {
-        self.update(server, |failures| failures.auth = cause);
-    }
-
-    fn update(&self, server: &str, change: impl FnOnce(&mut Failures)) {
-        let mut servers = lock(&self.0);
-        if servers.len() >= SERVERS_MAX && !servers.contains_key(server) {
-            servers.pop_first();
-        }
-        change(servers.entry(server.to_owned()).or_default());
-    }
+/// Why the client could not obtain its credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CredentialFailure {
+    /// `sasl.password.command` failed.
+    Command,
+    /// No valid AWS credentials were found.
+    Aws,
+    /// The OAuth token endpoint cannot be reached.
+    Endpoint(ConnectFailure),
 }
 
 impl ConnectFailure {
@@ -198,17 +149,14 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::client::connector::Connector;
     use crate::client::fake::FakeBroker;
-    use crate::client::{ClientConfig, ConnectOptions, ErrorCode};
+    use crate::client::{ClientConfig, ClientError, Connection, ErrorCode};
     use crate::wire::api::ApiKey;
 
     #[tokio::test]
-    async fn the_latest_connection_failure_is_recorded() {
+    async fn a_connection_error_has_its_cause() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("binds");
         let address = listener.local_addr().expect("is bound").to_string();
-        let diagnostics = Diagnostics::default();
-        let connector = Connector::new(ConnectOptions::new(diagnostics.clone()));
         let alert = |description: AlertDescription| vec![21, 3, 3, 0, 2, 2, u8::from(description)];
         for (tls, response, expected) in [
             (false, Vec::new(), Some(ConnectFailure::Closed)),
@@ -233,14 +181,18 @@ mod tests {
                 // Closing with unread data would reset the connection.
                 stream
             };
-            let (connected, _stream) = tokio::join!(connector.connect(&address, &config), server);
-            assert!(connected.is_err());
-            assert_eq!(diagnostics.connect_failure(&address), expected, "{connected:?}");
+            let (connected, _stream) = tokio::join!(Connection::open(&address, &config), server);
+            let cause = match &connected {
+                Err(ClientError::Connect { cause, .. }) => *cause,
+                Err(ClientError::Disconnected { cause, .. }) => *cause,
+                other => panic!("{other:?}"),
+            };
+            assert_eq!(cause, expected, "{connected:?}");
         }
     }
 
     #[tokio::test]
-    async fn rejected_credentials_are_recorded() {
+    async fn rejected_credentials_are_the_cause_of_the_error() {
         let broker = FakeBroker::start(|api, _| {
             Some(if api == ApiKey::SaslAuthenticate {
                 ErrorCode::SaslAuthenticationFailed
@@ -250,14 +202,11 @@ mod tests {
         })
         .await;
         let client = broker.sasl_client();
-        let diagnostics = Diagnostics::default();
         let address = &client.config().bootstrap_servers[0];
+        let error = Connection::open(address, client.config()).await.expect_err("is rejected");
         assert!(
-            Connector::new(ConnectOptions::new(diagnostics.clone()))
-                .connect(address, client.config())
-                .await
-                .is_err()
+            matches!(error, ClientError::Login { cause: Some(AuthFailure::Credentials), .. }),
+            "{error:?}"
         );
-        assert_eq!(diagnostics.auth_failure(address), Some(AuthFailure::Credentials));
     }
 }

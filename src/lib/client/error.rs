@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use super::diagnostics::{AuthFailure, ConnectFailure, CredentialFailure};
 use crate::types::{TopicName, TopicNameError, TopicPartition};
 use crate::wire::codec::DecodeError;
 use crate::wire::error::ErrorCode;
@@ -18,6 +19,8 @@ pub struct FailedAttempt {
     pub address: String,
     /// Why the attempt failed.
     pub reason: String,
+    /// The typed cause, if it is a known one.
+    pub cause: Option<ConnectFailure>,
 }
 
 /// Why a client's call failed.
@@ -36,6 +39,8 @@ pub enum ClientError {
         address: String,
         /// The I/O or TLS error.
         source: io::Error,
+        /// The typed cause, if it is a known one.
+        cause: Option<ConnectFailure>,
     },
     /// The connection closed while a request was in flight.
     #[error("{address} closed the connection during {api}: {reason}")]
@@ -46,6 +51,8 @@ pub enum ClientError {
         api: &'static str,
         /// Why the connection was closed.
         reason: String,
+        /// The typed cause, if it is a known one.
+        cause: Option<ConnectFailure>,
     },
     /// Authentication failed.
     #[error("cannot authenticate to {address}{}: {reason}", user_text(user))]
@@ -56,6 +63,8 @@ pub enum ClientError {
         user: String,
         /// Why authentication failed.
         reason: String,
+        /// The typed cause, if it is a known one.
+        cause: Option<AuthFailure>,
     },
     /// An OAuth token, a password or AWS credentials could not be obtained. Retriable.
     #[error("cannot get credentials from {from}: {reason}")]
@@ -64,6 +73,8 @@ pub enum ClientError {
         from: String,
         /// Why the credentials could not be obtained.
         reason: String,
+        /// The typed cause, if it is a known one.
+        cause: Option<CredentialFailure>,
     },
     /// An operation timed out.
     #[error("{what} timed out after {} ms ({setting})", after.as_millis())]
@@ -378,24 +389,39 @@ impl ClientError {
         )
     }
 
+    /// Sets the cause of a [`ClientError::NoToken`].
+    pub(crate) fn caused_by(mut self, failure: CredentialFailure) -> ClientError {
+        if let ClientError::NoToken { cause, .. } = &mut self {
+            *cause = Some(failure);
+        }
+        self
+    }
+
     /// Copies the error for another caller. An I/O error keeps only its kind and message.
     pub(crate) fn duplicate(&self) -> ClientError {
         match self {
             ClientError::NoBroker { tried } => ClientError::NoBroker { tried: tried.clone() },
-            ClientError::Connect { address, source } => ClientError::Connect {
+            ClientError::Connect { address, source, cause } => ClientError::Connect {
                 address: address.clone(),
                 source: io::Error::new(source.kind(), source.to_string()),
+                cause: *cause,
             },
-            ClientError::Disconnected { address, api, reason } => {
-                ClientError::Disconnected { address: address.clone(), api, reason: reason.clone() }
+            ClientError::Disconnected { address, api, reason, cause } => {
+                ClientError::Disconnected {
+                    address: address.clone(),
+                    api,
+                    reason: reason.clone(),
+                    cause: *cause,
+                }
             }
-            ClientError::Login { address, user, reason } => ClientError::Login {
+            ClientError::Login { address, user, reason, cause } => ClientError::Login {
                 address: address.clone(),
                 user: user.clone(),
                 reason: reason.clone(),
+                cause: *cause,
             },
-            ClientError::NoToken { from, reason } => {
-                ClientError::NoToken { from: from.clone(), reason: reason.clone() }
+            ClientError::NoToken { from, reason, cause } => {
+                ClientError::NoToken { from: from.clone(), reason: reason.clone(), cause: *cause }
             }
             ClientError::Timeout { what, after, setting } => {
                 ClientError::Timeout { what: what.clone(), after: *after, setting }

@@ -10,9 +10,9 @@
 //! | Read records as a queue (KIP-932) | [`ShareConsumer`] |
 //! | Manage topics, configs, groups, ACLs and the cluster | [`Admin`] |
 //!
-//! [`ClientConfig::set`] takes Kafka's property names, which [`PROPERTIES`] lists.
-//! [`ConnectOptions`] adds proxies, address maps, password commands and MSK IAM. The client needs a
-//! Tokio runtime.
+//! [`ClientConfig::set`] takes Kafka's property names, which [`PROPERTIES`] lists. They include
+//! TLS, SASL, proxies, address maps, password commands and MSK IAM. The client needs a Tokio
+//! runtime.
 //!
 //! Calls retry transient failures such as a leader change until `default.api.timeout.ms`, and then
 //! return a [`ClientError`]. A change that may have been applied despite the error fails with
@@ -141,13 +141,13 @@ mod fake;
 pub(crate) mod http;
 mod internal_topics;
 mod metadata;
-mod options;
 pub mod peer;
 mod pool;
 mod producer;
 mod properties;
 mod request;
 mod retry;
+mod route;
 pub(crate) mod sasl;
 pub(crate) mod security;
 mod socks;
@@ -184,24 +184,22 @@ pub use consumer::{
     BatchInfo, CONSUMER_PROTOCOL, CommitResults, Consumer, ConsumerRecord, Event, Fetched,
     FetchedBatch, PartitionOffsets, Position, StoredBatch,
 };
-pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, Diagnostics};
+pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, CredentialFailure};
 pub use error::{ClientError, ConfigError, FailedAttempt};
 pub use internal_topics::{
     GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC,
 };
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
-pub use options::{
-    CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, ignored_login_options,
-    login_module_properties,
-};
 pub use producer::{
     DeliveryReport, NO_TIMESTAMP, NewRecord, Producer, PushError, RecordMetadata, RetryStatus,
     TopicWriter,
 };
 pub use properties::{PROPERTIES, Property};
+pub use route::RouteConfig;
+pub use sasl::CredentialSource;
 pub use security::{
     KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreSource, TrustStore,
-    oauth_module_properties,
+    ignored_login_options, login_module_properties,
 };
 
 use crate::types::{BrokerId, HostPort, LeaderEpoch, TopicName, TopicPartition, join_host_port};
@@ -287,29 +285,16 @@ impl Client {
     /// Durations in `config` are capped at about 49 days, and [`ProducerConfig::in_flight_max`] is
     /// clamped to 1 to 5.
     pub async fn connect(config: ClientConfig) -> Result<Client, ClientError> {
-        Client::connect_with(config, &ConnectOptions::default()).await
-    }
-
-    /// Like [`Client::connect`], with `options` for this and all later connections.
-    pub async fn connect_with(
-        config: ClientConfig,
-        options: &ConnectOptions,
-    ) -> Result<Client, ClientError> {
-        let client = Client::with_options(config, options.clone());
+        let client = Client::new(config);
         client.metadata(Topics::None).await?;
         Ok(client)
     }
 
     /// Creates a client without connecting.
-    #[cfg(test)]
     fn new(config: ClientConfig) -> Client {
-        Client::with_options(config, ConnectOptions::default())
-    }
-
-    fn with_options(config: ClientConfig, options: ConnectOptions) -> Client {
         let shared = Shared {
+            connector: Connector::new(&config),
             config: config.clamped(),
-            connector: Connector::new(options),
             slots: Mutex::default(),
             cluster: RwLock::default(),
             coordinators: Mutex::default(),
@@ -485,7 +470,7 @@ impl Client {
             let response = self.request(Target::Any, &request).send().await?;
             ClientError::check(|| "Metadata".to_owned(), response.error_code, None)?;
             let answer = Arc::new(Cluster::from_wire(response));
-            self.shared.connector.options().address_map.check(&answer)?;
+            self.config().route.address_map.check(&answer)?;
             self.update_cluster(|cluster| cluster.merge(&answer, matches!(topics, Topics::All)));
             Ok(answer)
         })

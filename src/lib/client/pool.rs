@@ -121,17 +121,17 @@ impl Client {
     }
 
     fn advertised_address(&self, broker: BrokerId) -> Result<String, ClientError> {
-        let options = self.shared.connector.options();
+        let route = &self.config().route;
         self.cluster()
             .brokers
             .get(&broker)
-            .map(|info| options.address_of(info).to_owned())
+            .map(|info| route.address_of(info).to_owned())
             .ok_or_else(|| {
                 let source = io::Error::new(
                     io::ErrorKind::NotFound,
                     "the broker is not in the current cluster metadata",
                 );
-                ClientError::Connect { address: format!("broker {broker}"), source }
+                ClientError::Connect { address: format!("broker {broker}"), source, cause: None }
             })
     }
 
@@ -178,19 +178,17 @@ impl Client {
     /// Adds an address map to the error of an advertised address, if one may help. It cannot if TLS
     /// failed or the proxy is down.
     fn suggest_address_map(&self, error: ClientError) -> ClientError {
-        let ClientError::Connect { address, source } = &error else { return error };
-        let options = self.shared.connector.options();
+        let ClientError::Connect { address, source, cause } = &error else { return error };
+        let route = &self.config().route;
         let cluster = self.cluster();
-        let is_unreachable = matches!(
-            options.diagnostics.connect_failure(address),
-            None | Some(ConnectFailure::DnsTimeout | ConnectFailure::ProxyTarget)
-        );
-        let suggestion =
-            options.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
+        let is_unreachable =
+            matches!(cause, None | Some(ConnectFailure::DnsTimeout | ConnectFailure::ProxyTarget));
+        let suggestion = route.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
         match suggestion {
             Some(text) if is_unreachable => ClientError::Connect {
                 address: address.clone(),
                 source: io::Error::new(source.kind(), format!("{source}; {text}")),
+                cause: *cause,
             },
             Some(_) | None => error,
         }

@@ -7,9 +7,11 @@ use super::config::{
     Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner,
 };
 use super::error::ConfigError;
-use super::options::login_module_properties;
-use super::sasl::MSK_IAM;
-use super::security::{LoginMechanism, StoreSource, oauth_module_properties};
+use super::sasl::{MSK_IAM, SecretCommand};
+use super::security::{
+    LoginMechanism, StoreSource, check_identity_options, login_module_properties,
+};
+use super::socks::SocksProxy;
 use crate::access::Password;
 use crate::config::items;
 use crate::types::limits;
@@ -26,14 +28,67 @@ pub struct Property {
 }
 
 impl Property {
-    /// Returns whether the value must be hidden in output.
+    /// Maps advertised addresses to reachable ones.
+    pub const ADDRESS_MAP: &str = "address.map";
+    /// The SOCKS5 proxy.
+    pub const PROXY: &str = "proxy.url";
+    /// The command that prints the password or token.
+    pub const PASSWORD_COMMAND: &str = "sasl.password.command";
+
+    /// Looks up a property by name.
+    pub fn find(key: &str) -> Option<&'static Property> {
+        PROPERTIES.iter().find(|property| property.key == key)
+    }
+
+    /// Returns whether the value must be hidden in output. The arguments of a command may include a
+    /// secret.
     pub fn is_secret(&self) -> bool {
-        [PASSWORD, PEM].contains(&self.expects) || self.key == "sasl.jaas.config"
+        [PASSWORD, PEM].contains(&self.expects)
+            || [JAAS, Property::PASSWORD_COMMAND].contains(&self.key)
     }
 
     /// Returns whether the value is a file path.
     pub fn is_file(&self) -> bool {
         [FILE, FILES, KEY_FILE].contains(&self.expects)
+    }
+
+    /// Returns whether the property runs a program or redirects connections. Do not take it from a
+    /// file that others may have written.
+    pub fn is_privileged(&self) -> bool {
+        [Property::ADDRESS_MAP, Property::PROXY, Property::PASSWORD_COMMAND].contains(&self.key)
+    }
+
+    /// May leave `config` partly changed if it fails.
+    fn set(&self, config: &mut ClientConfig, value: &str) -> Result<(), ConfigError> {
+        if self.key == JAAS {
+            check_identity_options(value)?;
+            if let Some(properties) = login_module_properties(value) {
+                for (key, value) in &properties {
+                    config.set(key, value)?;
+                }
+                return Ok(());
+            }
+        }
+
+        // Spaces are significant in a name or a password, but a trailing line ending is not.
+        let is_verbatim = [NAME, PASSWORD].contains(&self.expects);
+        let text = if is_verbatim { value.trim_end_matches(['\r', '\n']) } else { value.trim() };
+        if self.expects == NAME && text.len() > limits::TEXT_BYTES_MAX {
+            return Err(self.bad_value("…"));
+        }
+        // The error must not reveal a private key given instead of a path, or a URL with a
+        // password.
+        let is_hidden = self.is_secret() || value.contains("-BEGIN ") || value.contains('@');
+        let shown = if is_hidden { "…" } else { value };
+        (self.apply)(config, text).ok_or_else(|| self.bad_value(shown))
+    }
+
+    fn bad_value(&self, shown: &str) -> ConfigError {
+        ConfigError::BadValue {
+            key: self.key,
+            value: shown.to_owned(),
+            expected: self.expects.to_owned(),
+        }
     }
 }
 
@@ -41,42 +96,20 @@ impl ClientConfig {
     /// Sets a property by its Kafka name; [`PROPERTIES`] lists them. On error, the configuration is
     /// unchanged.
     ///
-    /// Proxies, address maps, password commands and MSK IAM need
-    /// [`ConnectOptions::set`](super::ConnectOptions::set).
+    /// `address.map` adds to the earlier entries, unless it is empty. Of a password and a password
+    /// command, the one set last is used.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        let Some(property) = PROPERTIES.iter().find(|property| property.key == key) else {
+        let Some(property) = Property::find(key) else {
             return Err(ConfigError::Unknown { key: key.to_owned(), near: nearest(key) });
         };
         let mut changed = self.clone();
-        // Spaces are significant in a name or a password, but a trailing line ending is not.
-        let is_verbatim = [NAME, PASSWORD].contains(&property.expects);
-        let text = if is_verbatim { value.trim_end_matches(['\r', '\n']) } else { value.trim() };
-        let fits = property.expects != NAME || text.len() <= limits::TEXT_BYTES_MAX;
-        // The error must not reveal a private key given instead of a path, or a URL with a
-        // password.
-        let is_shown =
-            fits && !property.is_secret() && !value.contains("-BEGIN ") && !value.contains('@');
-        let needs_options = text == MSK_IAM
-            || (text.contains("IAMLoginModule") && login_module_properties(text).is_some());
-
-        let applied = if fits { (property.apply)(&mut changed, text) } else { None };
-        if applied.is_none() {
-            let value = if is_shown { value } else { "…" };
-            let expected = if needs_options {
-                "a value other than MSK IAM, which needs ConnectOptions::set"
-            } else {
-                property.expects
-            };
-            return Err(ConfigError::BadValue {
-                key: property.key,
-                value: value.to_owned(),
-                expected: expected.to_owned(),
-            });
-        }
+        property.set(&mut changed, value)?;
         *self = changed;
         Ok(())
     }
 }
+
+const JAAS: &str = "sasl.jaas.config";
 
 const MS: &str = "milliseconds, 0 to 4294967295";
 const BYTES: &str = "bytes, 1 to 2147483647";
@@ -88,6 +121,8 @@ const FILE: &str = "a PEM, PKCS #12 or JKS file";
 const FILES: &str = "a PEM, PKCS #12 or JKS file, or a directory of PEM files";
 const KEY_FILE: &str = "a PEM file";
 const PEM: &str = "PEM text";
+const HANDLER: &str = "IAMClientCallbackHandler or IAMOAuthBearerLoginCallbackHandler, for MSK IAM";
+const REGION: &str = "an AWS region, such as eu-west-1";
 const STORE_TYPES: &str =
     "PEM, PKCS12 or JKS; convert other formats with 'keytool -importkeystore'";
 
@@ -105,6 +140,17 @@ pub const PROPERTIES: &[Property] = &[
             };
             Some(())
         },
+    },
+    Property {
+        key: Property::ADDRESS_MAP,
+        expects: "ADVERTISED=REACHABLE,… where each is HOST[:PORT], and an advertised host may \
+             start with *",
+        apply: |c, v| c.route.address_map.add(v),
+    },
+    Property {
+        key: "address.map.sni",
+        expects: "true if a mapped address selects the broker by its TLS server name, or false",
+        apply: |c, v| put(&mut c.route.address_map.uses_sni, boolean(v)),
     },
     Property {
         key: "allow.auto.create.topics",
@@ -338,6 +384,11 @@ pub const PROPERTIES: &[Property] = &[
         apply: |c, v| put(&mut c.producer.adaptive, boolean(v)),
     },
     Property {
+        key: Property::PROXY,
+        expects: "socks5://HOST:PORT, without credentials",
+        apply: |c, v| put(&mut c.route.proxy, optional(v, SocksProxy::parse)),
+    },
+    Property {
         key: "queued.max.messages.kbytes",
         expects: "KiB, 1 to 2147483647",
         apply: |c, v| {
@@ -378,29 +429,60 @@ pub const PROPERTIES: &[Property] = &[
         apply: |c, v| put(&mut c.retry_backoff, ms(v)),
     },
     Property {
-        key: "sasl.jaas.config",
-        expects: "a login module with username=\"…\" and password=\"…\", an \
-             OAuthBearerLoginModule or an IAMLoginModule",
-        apply: |c, v| match oauth_module_properties(v) {
-            Some(properties) => {
-                for (key, value) in &properties {
-                    c.set(key, value).ok()?;
-                }
-                Some(())
-            }
-            None => c.security.set_jaas(v),
+        key: "sasl.aws.profile",
+        expects: "an AWS profile name",
+        apply: |c, v| c.security.credential_source.aws.set(|aws| &mut aws.profile, v),
+    },
+    Property {
+        key: "sasl.aws.region",
+        expects: REGION,
+        apply: |c, v| c.security.credential_source.aws.set(|aws| &mut aws.region, v),
+    },
+    Property {
+        key: "sasl.aws.role.arn",
+        expects: "the ARN of an IAM role to assume",
+        apply: |c, v| c.security.credential_source.aws.set(|aws| &mut aws.role_arn, v),
+    },
+    Property {
+        key: "sasl.aws.role.external.id",
+        expects: "the external id that the role requires",
+        apply: |c, v| c.security.credential_source.aws.set(|aws| &mut aws.external_id, v),
+    },
+    Property {
+        key: "sasl.aws.role.session.name",
+        expects: "a name for the role's session",
+        apply: |c, v| c.security.credential_source.aws.set(|aws| &mut aws.session_name, v),
+    },
+    Property {
+        key: "sasl.aws.sts.region",
+        expects: REGION,
+        apply: |c, v| c.security.credential_source.aws.set(|aws| &mut aws.sts_region, v),
+    },
+    Property {
+        key: "sasl.client.callback.handler.class",
+        expects: HANDLER,
+        apply: callback_handler,
+    },
+    Property {
+        key: "sasl.command.timeout.ms",
+        expects: "milliseconds for sasl.password.command and the AWS CLI, 1 to 4294967295",
+        apply: |c, v| {
+            put(&mut c.security.credential_source.command_timeout, ms(v).filter(|ms| !ms.is_zero()))
         },
     },
     Property {
-        key: "sasl.mechanism",
-        expects: MECHANISMS,
-        apply: |c, v| put(&mut c.security.mechanism, LoginMechanism::of_name(v).map(Some)),
+        key: JAAS,
+        expects: "a login module with username=\"…\" and password=\"…\", an \
+             OAuthBearerLoginModule or an IAMLoginModule",
+        apply: |c, v| c.security.set_jaas(v),
     },
     Property {
-        key: "sasl.mechanisms",
-        expects: MECHANISMS,
-        apply: |c, v| put(&mut c.security.mechanism, LoginMechanism::of_name(v).map(Some)),
+        key: "sasl.login.callback.handler.class",
+        expects: HANDLER,
+        apply: callback_handler,
     },
+    Property { key: "sasl.mechanism", expects: MECHANISMS, apply: mechanism },
+    Property { key: "sasl.mechanisms", expects: MECHANISMS, apply: mechanism },
     Property {
         key: "sasl.oauthbearer.client.credentials.client.id",
         expects: NAME,
@@ -441,7 +523,19 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: "sasl.password",
         expects: PASSWORD,
-        apply: |c, v| put(&mut c.security.password, Some(Password::new(v))),
+        apply: |c, v| {
+            if !v.is_empty() {
+                c.security.credential_source.command = None;
+            }
+            put(&mut c.security.password, Some(Password::new(v)))
+        },
+    },
+    Property {
+        key: Property::PASSWORD_COMMAND,
+        expects: "a program and its arguments, quoted as in a shell; for a pipeline, use sh -c '…'",
+        apply: |c, v| {
+            put(&mut c.security.credential_source.command, optional(v, SecretCommand::parse))
+        },
     },
     Property {
         key: "sasl.username",
@@ -569,12 +663,17 @@ pub const PROPERTIES: &[Property] = &[
 
 /// Stores a parsed value, or returns `None` if parsing failed. For an optional field `T` is itself
 /// an `Option`, so parsers such as [`password`] return `Some(None)` to unset it.
-pub(super) fn put<T>(field: &mut T, value: Option<T>) -> Option<()> {
+fn put<T>(field: &mut T, value: Option<T>) -> Option<()> {
     *field = value?;
     Some(())
 }
 
-pub(super) fn ms(text: &str) -> Option<Duration> {
+/// Parses the value of a property that an empty value unsets.
+fn optional<T>(text: &str, parse: fn(&str) -> Option<T>) -> Option<Option<T>> {
+    if text.is_empty() { Some(None) } else { parse(text).map(Some) }
+}
+
+fn ms(text: &str) -> Option<Duration> {
     text.parse::<u32>().ok().map(|ms| Duration::from_millis(u64::from(ms)))
 }
 
@@ -603,6 +702,24 @@ fn password(text: &str) -> Option<Option<Password>> {
     Some((!text.is_empty()).then(|| Password::new(text)))
 }
 
+fn mechanism(config: &mut ClientConfig, name: &str) -> Option<()> {
+    let mechanism =
+        if name == MSK_IAM { LoginMechanism::MskIam } else { LoginMechanism::of_name(name)? };
+    config.security.mechanism = Some(mechanism);
+    Some(())
+}
+
+/// Ignores the package, which shaded jars change.
+fn callback_handler(config: &mut ClientConfig, class: &str) -> Option<()> {
+    let name = class.rsplit('.').next()?;
+    let is_iam = ["IAMClientCallbackHandler", "IAMOAuthBearerLoginCallbackHandler"].contains(&name);
+    if !is_iam && !class.is_empty() {
+        return None;
+    }
+    config.security.credential_source.has_iam_handler = is_iam;
+    Some(())
+}
+
 fn client_id(config: &mut ClientConfig, text: &str) -> Option<()> {
     put(&mut config.security.oauth.client_id, Some(text.to_owned()))
 }
@@ -611,7 +728,7 @@ fn client_secret(config: &mut ClientConfig, text: &str) -> Option<()> {
     put(&mut config.security.oauth.client_secret, Some(Password::new(text)))
 }
 
-pub(super) fn boolean(text: &str) -> Option<bool> {
+fn boolean(text: &str) -> Option<bool> {
     text.parse().ok()
 }
 
@@ -638,7 +755,9 @@ fn nearest(key: &str) -> Option<&'static str> {
     let shared = |property: &&Property| {
         property.key.split('.').filter(|word| words.iter().any(|other| other == word)).count()
     };
-    let best = PROPERTIES.iter().max_by_key(shared)?;
+    // `sasl_password` means `sasl.password`, not `sasl.password.command`.
+    let best =
+        PROPERTIES.iter().max_by_key(|property| (shared(property), !property.is_privileged()))?;
     let most = best.key.split('.').count().max(words.len());
     (2 * shared(&best) > most).then_some(best.key)
 }
@@ -759,6 +878,31 @@ mod tests {
             check("sasl.jaas.config", r#"a.PlainLoginModule required username="u" password="p;"#)
                 .is_err()
         );
+    }
+
+    #[test]
+    fn the_later_of_a_password_and_a_command_is_used() {
+        let mut config = check("sasl.password", "first").expect("known");
+        config.set("sasl.password.command", "pass kafka").expect("known");
+        assert!(config.security.has_external_credentials());
+        config.set("sasl.password", "").expect("known");
+        assert!(config.security.has_external_credentials());
+        config.set("sasl.password", "second").expect("known");
+        assert!(!config.security.has_external_credentials());
+    }
+
+    #[test]
+    fn an_invalid_login_module_changes_nothing() {
+        let mut config = ClientConfig::default();
+        let module = r#"a.IAMLoginModule required awsProfileName="file://p";"#;
+        let error = config.set("sasl.jaas.config", module);
+        assert!(matches!(error, Err(ConfigError::BadValue { key: "sasl.aws.profile", .. })));
+        assert_eq!(config, ClientConfig::default());
+    }
+
+    #[test]
+    fn a_misspelled_password_property_does_not_suggest_the_command() {
+        assert_eq!(nearest("SASL_PASSWORD"), Some("sasl.password"));
     }
 
     #[test]

@@ -329,11 +329,11 @@ impl<'a> Call<'a> {
             };
             watch.finish(result.as_ref().err());
             match result {
-                Err(ClientError::Connect { address, source }) => {
-                    tried.push(FailedAttempt { address, reason: source.to_string() })
+                Err(ClientError::Connect { address, source, cause }) => {
+                    tried.push(FailedAttempt { address, reason: source.to_string(), cause })
                 }
-                Err(ClientError::Disconnected { address, reason, .. }) => {
-                    tried.push(FailedAttempt { address, reason })
+                Err(ClientError::Disconnected { address, reason, cause, .. }) => {
+                    tried.push(FailedAttempt { address, reason, cause })
                 }
                 Err(error @ ClientError::Timeout { .. }) => timeout = Some(error),
                 result => return result,

@@ -20,7 +20,7 @@ const IPV6: u8 = 4;
 const DEFAULT_PORT: u16 = 1080;
 
 /// The value of `proxy.url`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct SocksProxy {
     /// `host:port`.
     pub address: String,

@@ -26,7 +26,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use tokio::sync::Semaphore;
 
-use crate::client::{Client, ClientConfig, ClientError, ConnectOptions};
+use crate::client::{Client, ClientConfig, ClientError};
 use crate::cluster::Home;
 use crate::http::ServerTls;
 use crate::os::Acceptor;
@@ -46,8 +46,6 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct ConsoleConfig {
     /// The client config. Its timeouts bound how long a page waits for the brokers.
     pub client: ClientConfig,
-    /// The options of every connection to the brokers.
-    pub options: ConnectOptions,
     /// The schema registry.
     pub registry: Option<RegistryClient>,
     /// The local cluster that the brokers belong to.
@@ -147,16 +145,14 @@ impl Console {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
-        let client = Client::connect_with(self.config.client.clone(), &self.config.options).await?;
+        let client = Client::connect(self.config.client.clone()).await?;
         Ok(self.client.get_or_init(|| client))
     }
 
     /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when
     /// it is dropped.
     fn dedicated_client(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
-        let config = self.operation_config();
-        let options = self.config.options.clone();
-        Box::pin(async move { Client::connect_with(config, &options).await })
+        Box::pin(Client::connect(self.operation_config()))
     }
 
     /// Returns the client config for a scan or change.
@@ -172,7 +168,7 @@ impl Console {
                     .cluster()
                     .brokers
                     .values()
-                    .map(|broker| self.config.options.address_of(broker).to_owned()),
+                    .map(|broker| self.config.client.route.address_of(broker).to_owned()),
             );
         }
         config

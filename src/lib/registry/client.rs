@@ -14,7 +14,7 @@ use super::model::{
 };
 use super::references;
 use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method};
-use crate::client::{ConnectFailure, Password};
+use crate::client::{ClientError, ConnectFailure, CredentialFailure, Password};
 use crate::schema::Schema;
 use crate::types::{backoff, visible};
 
@@ -86,6 +86,16 @@ impl RegistryError {
         }
     }
 
+    fn no_credentials(url: &str, error: &ClientError) -> RegistryError {
+        let cause = match error {
+            ClientError::NoToken { cause: Some(CredentialFailure::Endpoint(cause)), .. } => {
+                Some(*cause)
+            }
+            _ => None,
+        };
+        RegistryError::NoCredentials { url: url.to_owned(), reason: error.to_string(), cause }
+    }
+
     /// Whether the subject, version, schema or config does not exist. A plain 404, as from a wrong
     /// URL, does not count.
     pub fn is_not_found(&self) -> bool {
@@ -114,7 +124,7 @@ impl RegistryClient {
             config.endpoints(),
             &config.client.security,
             HTTP_POLICY,
-            config.options.proxy.as_ref(),
+            config.client.route.proxy.as_ref(),
         )
         .map_err(|error| RegistryError::unreachable(config.url(), &error))?;
         let authorizer = config.authorizer().map_err(|reason| RegistryError::NoCredentials {
@@ -427,11 +437,7 @@ impl RegistryClient {
         };
 
         let authorize = || {
-            authorizer.header().map_err(|error| RegistryError::NoCredentials {
-                url: self.url().to_owned(),
-                reason: error.to_string(),
-                cause: authorizer.connect_failure(),
-            })
+            authorizer.header().map_err(|error| RegistryError::no_credentials(self.url(), &error))
         };
         let (header, secret) = authorize()?;
         let mut response = send(Some(&header))?;

@@ -12,8 +12,8 @@ use crate::client::blocking::block_on;
 use crate::client::http::HttpEndpoint;
 use crate::client::sasl::{CredentialProvider, Secret};
 use crate::client::{
-    ClientConfig, ClientError, ConfigError, ConnectFailure, ConnectOptions, ConnectProperty,
-    OAuthConfig, PROPERTIES, Password, Property, SecurityConfig,
+    ClientConfig, ClientError, ConfigError, OAuthConfig, PROPERTIES, Password, Property,
+    SecurityConfig,
 };
 
 /// The property with the registry's URLs.
@@ -171,15 +171,13 @@ pub struct RegistryConfig {
     uses_oauth: bool,
     /// How to send the SASL credentials of the brokers, if the properties ask for that.
     inherits: Option<Scheme>,
-    inherited: Option<(Scheme, SecurityConfig, ConnectOptions)>,
+    inherited: Option<(Scheme, ClientConfig)>,
     /// Sent to every URL.
     headers: BTreeMap<&'static str, Password>,
     /// The authorization header of each URL that contained credentials.
     url_credentials: BTreeMap<String, Password>,
-    /// Only its TLS and OAuth properties are used.
+    /// Only its TLS and OAuth properties and its proxy are used.
     pub(super) client: ClientConfig,
-    /// Only its proxy is used.
-    pub(super) options: ConnectOptions,
 }
 
 /// An HTTP authentication scheme.
@@ -211,11 +209,6 @@ impl Authorizer {
                 (Password::new(format!("Bearer {}", token.text.reveal().trim())), token)
             }
         })
-    }
-
-    /// Returns the cause of the last failed connection to the token endpoint.
-    pub fn connect_failure(&self) -> Option<ConnectFailure> {
-        self.provider.options.diagnostics.connect_failure(self.security.oauth.endpoint.as_ref()?)
     }
 }
 
@@ -259,7 +252,7 @@ impl RegistryConfig {
 
     /// Sends all requests through the SOCKS5 proxy at `url`, or through none if it is empty.
     pub fn set_proxy(&mut self, url: &str) -> Result<(), ConfigError> {
-        self.options.set(&mut self.client, ConnectProperty::PROXY, url)
+        self.client.set(Property::PROXY, url)
     }
 
     /// Whether the caller should pass its SASL configuration to [`RegistryConfig::inherit_sasl`].
@@ -274,10 +267,10 @@ impl RegistryConfig {
 
     /// Uses the credentials of a Kafka client: its token for `SASL_OAUTHBEARER_INHERIT`, and
     /// otherwise its user and password.
-    pub fn inherit_sasl(&mut self, security: SecurityConfig, options: ConnectOptions) {
+    pub fn inherit_sasl(&mut self, client: ClientConfig) {
         let scheme = self.inherits.unwrap_or(Scheme::Basic);
         self.url_credentials.clear();
-        self.inherited = Some((scheme, security, options));
+        self.inherited = Some((scheme, client));
     }
 
     /// Uses basic authentication.
@@ -288,8 +281,8 @@ impl RegistryConfig {
     /// Returns the source of the authorization header, unless that is fixed.
     pub(super) fn authorizer(&self) -> Result<Option<Authorizer>, String> {
         let own = &self.client.security;
-        let (scheme, mut security, options) = match &self.inherited {
-            Some(inherited) => inherited.clone(),
+        let (scheme, mut security, route) = match &self.inherited {
+            Some((scheme, client)) => (*scheme, client.security.clone(), &client.route),
             None if self.uses_oauth => {
                 let OAuthConfig { endpoint, client_id, client_secret, .. } = &own.oauth;
                 let has_client = !client_id.is_empty() && !client_secret.reveal().is_empty();
@@ -305,7 +298,7 @@ impl RegistryConfig {
                 if security.oauth.trusted.source.is_none() {
                     security.oauth.trusted = own.trusted.clone();
                 }
-                (Scheme::Bearer, security, self.options.clone())
+                (Scheme::Bearer, security, &self.client.route)
             }
             None => return Ok(None),
         };
@@ -313,7 +306,8 @@ impl RegistryConfig {
         if !own.oauth.scope.is_empty() {
             security.oauth.scope.clone_from(&own.oauth.scope);
         }
-        Ok(Some(Authorizer { scheme, security, provider: CredentialProvider::new(options) }))
+        let provider = CredentialProvider::new(route.proxy.clone());
+        Ok(Some(Authorizer { scheme, security, provider }))
     }
 
     /// Returns each URL with its request headers.

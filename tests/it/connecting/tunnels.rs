@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use klog::client::{Client, ClientConfig, ConnectOptions};
+use klog::client::{Client, ClientConfig};
 
 use super::{User, http_get};
 use crate::support::mock_http::{MockServer, server_tls};
@@ -143,10 +143,8 @@ fn three_brokers_are_reachable_only_through_the_proxy() {
     assert!(page.1.contains(" --proxy socks5:"), "the command bar repeats the flag: {}", page.1);
 
     let mut config = ClientConfig::new(names[1]);
-    let mut options = ConnectOptions::default();
-    options.set(&mut config, "proxy.url", &proxy.url).unwrap();
-    let client =
-        tokio::runtime::Runtime::new().unwrap().block_on(Client::connect_with(config, &options));
+    config.set("proxy.url", &proxy.url).unwrap();
+    let client = tokio::runtime::Runtime::new().unwrap().block_on(Client::connect(config));
     assert_eq!(client.unwrap().cluster().brokers.len(), 3);
 }
 

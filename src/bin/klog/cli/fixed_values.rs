@@ -1,6 +1,6 @@
 //! Lists the completions that need no cluster, such as config keys and their values.
 
-use klog::client::{CONNECT_PROPERTIES, ClientConfig, PROPERTIES};
+use klog::client::{ClientConfig, PROPERTIES, Property};
 use klog::config::{self, Kind, Rule, Scope};
 use klog::registry::RegistryProperty;
 
@@ -36,13 +36,12 @@ pub fn configs(scope: Scope, word: &str) -> Vec<String> {
 pub fn properties(word: &str) -> Vec<String> {
     let Some((name, _)) = word.split_once('=') else {
         let client = PROPERTIES.iter().map(|property| property.key.to_owned());
-        let connect = CONNECT_PROPERTIES.iter().map(|property| property.key.to_owned());
         let registry = RegistryProperty::all().map(|property| property.key);
-        return client.chain(connect).chain(registry).collect();
+        return client.chain(registry).collect();
     };
     // A property with fixed values describes them as "A, B or C", and rejects any other word.
     let accepts = |value: &&str| ClientConfig::default().set(name, value).is_ok();
-    let Some(property) = PROPERTIES.iter().find(|property| property.key == name) else {
+    let Some(property) = Property::find(name) else {
         return Vec::new();
     };
     if !property.expects.contains(" or ") || accepts(&"or") {

@@ -99,7 +99,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let session =
         session::config_with(ctx, CommandProperties { defaults: CLIENT_DEFAULTS, required: &[] })?;
     let local = session.local_cluster();
-    let SessionConfig { client, options, .. } = session;
+    let SessionConfig { client, .. } = session;
     client.security.check_files()?;
     let registry = session::registry::find(ctx, args.registry.as_deref())?;
     let tls = super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
@@ -117,7 +117,6 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
             args.registry.as_ref().and(registry.as_ref()).map(|registry| registry.url()),
         ),
         client,
-        options,
         registry,
     };
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{CONNECT_PROPERTIES, ClientConfig, ConnectOptions, ConnectProperty, PROPERTIES};
+use klog::client::{ClientConfig, PROPERTIES, Property};
 use klog::registry::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY};
 use klog::types::CollectMap as _;
 use serde::Serialize;
@@ -204,17 +204,13 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     report.finish()
 }
 
-/// An unknown key may be a mistyped password property, and a registry URL may contain a password.
+/// An unknown key may be a mistyped password property, and a URL may contain a password.
 fn is_secret(key: &str, value: &str) -> bool {
     match RegistryProperty::find(key) {
         Some(property) => property.is_secret || value.contains('@'),
-        None if let Some(property) = ConnectProperty::find(key) => {
-            property.is_secret() || value.contains('@')
-        }
-        None => PROPERTIES
-            .iter()
-            .find(|property| property.key == key)
-            .is_none_or(|property| property.is_secret()),
+        None => Property::find(key).is_none_or(|property| {
+            property.is_secret() || (property.is_privileged() && value.contains('@'))
+        }),
     }
 }
 
@@ -222,12 +218,9 @@ fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(ctx.out, "properties");
     let registry_properties =
         RegistryProperty::all().map(|property| (property.key, property.expects));
-    let connect_properties =
-        CONNECT_PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
     for (key, expects) in PROPERTIES
         .iter()
         .map(|property| (property.key.to_owned(), property.expects))
-        .chain(connect_properties)
         .chain(registry_properties)
     {
         report.add(PropertyRow { name: key, takes: expects });
@@ -370,9 +363,9 @@ fn new_properties(
         }
 
         // Validate now, instead of in every command that uses the profile.
-        ConnectOptions::default().set(probe, key, &value)?;
+        probe.set(key, &value)?;
         // Store absolute paths, because the profile is used from any directory.
-        let is_file = PROPERTIES.iter().any(|property| property.key == key && property.is_file());
+        let is_file = Property::find(key).is_some_and(Property::is_file);
         let value =
             if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
         if key != BOOTSTRAP_SERVERS {
@@ -449,7 +442,9 @@ fn insert_property(properties: &mut BTreeMap<String, String>, key: String, value
     } else if key == "sasl.username" && value.is_empty() {
         properties.remove(MODULE);
     }
-    if !(value.is_empty() && (key.starts_with("sasl.") || ConnectProperty::find(&key).is_some())) {
+    let is_unset_if_empty = key.starts_with("sasl.")
+        || [Property::ADDRESS_MAP, Property::PROXY].contains(&key.as_str());
+    if !(value.is_empty() && is_unset_if_empty) {
         properties.insert(key, value);
     }
 }

@@ -5,22 +5,24 @@ use klog::config::{self, Scope};
 
 use super::Failure;
 use super::acls::Resource;
+use super::connection;
 use super::hints::{Hint, shell_quote};
 
 /// Returns a failure with `message` and with the code and hint for `error`.
 pub fn from_client(error: &ClientError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
-        ClientError::NoBroker { tried } => failed("unreachable")
-            .hint(Hint::NoBroker(tried.iter().map(|tried| tried.address.clone()).collect())),
+        ClientError::NoBroker { tried } => {
+            failed("unreachable").hint(connection::no_broker_hint(tried))
+        }
         // A bootstrap broker responded, so the address that failed is an advertised one.
-        ClientError::Connect { address, .. } => {
-            failed("unreachable").hint(Hint::Unreachable(address.clone()))
+        ClientError::Connect { cause, .. } => {
+            failed("unreachable").hint(connection::advertised_hint(*cause))
         }
-        ClientError::Login { address, .. } => {
-            failed("login").hint(Hint::AuthFailed(address.clone()))
+        ClientError::Login { cause, .. } => failed("login").hint(Hint::AuthFailed(*cause)),
+        ClientError::NoToken { cause, .. } => {
+            failed("no_token").hint(connection::token_hint(*cause))
         }
-        ClientError::NoToken { from, .. } => failed("no_token").hint(Hint::NoToken(from.clone())),
         ClientError::Disconnected { .. } => failed("disconnected"),
         ClientError::Timeout { setting, .. } => {
             failed("timeout").hint(format!("increase the timeout with -X {setting}=MS"))

@@ -1,15 +1,22 @@
-//! Hints for connection and authentication failures, chosen by the cause that the client recorded.
+//! Hints for connection and authentication failures, chosen by the typed cause of the error.
 
-use klog::client::{AuthFailure, CertificateProblem, ConnectFailure};
+use klog::client::{
+    AuthFailure, CertificateProblem, ConnectFailure, CredentialFailure, FailedAttempt,
+};
 
 /// The hint if no bootstrap broker failed for a more specific reason.
-pub const NO_BROKER: &str = "start a broker with 'klog serve' or a local cluster with 'klog \
+const NO_BROKER: &str = "start a broker with 'klog serve' or a local cluster with 'klog \
      cluster up', or connect to other brokers with -b HOST:PORT";
 
 pub const PROXY_DOWN: &str = "start the proxy, for example with 'ssh -N -D PORT BASTION', or \
      correct --proxy (proxy.url in a profile)";
 
-pub fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
+/// Returns the hint for the first bootstrap broker whose failure has one.
+pub fn no_broker_hint(tried: &[FailedAttempt]) -> &'static str {
+    tried.iter().find_map(|attempt| connect_hint(attempt.cause?)).unwrap_or(NO_BROKER)
+}
+
+fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
     Some(match cause {
         // A listener that requires SASL closes the connection without an error response.
         ConnectFailure::Closed => {
@@ -106,21 +113,21 @@ pub fn auth_hint(cause: Option<AuthFailure>, password_hint: Option<&'static str>
     }
 }
 
-pub fn token_hint(connect: Option<ConnectFailure>, auth: Option<AuthFailure>) -> &'static str {
-    match (connect, auth) {
-        (_, Some(AuthFailure::Command)) => {
+pub fn token_hint(cause: Option<CredentialFailure>) -> &'static str {
+    match cause {
+        Some(CredentialFailure::Command) => {
             "run the command of --password-command (sasl.password.command in a profile) yourself, \
              and log in again if it asks for that; it must print the secret on its first line"
         }
-        (_, Some(AuthFailure::AwsCredentials)) => {
+        Some(CredentialFailure::Aws) => {
             "log in with 'aws sso login', select a profile with AWS_PROFILE, or set \
              AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; without keys in the environment or \
              ~/.aws/credentials, klog needs the AWS CLI version 2"
         }
-        (Some(ConnectFailure::Proxy), _) => PROXY_DOWN,
-        (Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore), _) => {
-            "set the CA certificate of the token endpoint with -X https.ca.location=FILE"
-        }
+        Some(CredentialFailure::Endpoint(ConnectFailure::Proxy)) => PROXY_DOWN,
+        Some(CredentialFailure::Endpoint(
+            ConnectFailure::Certificate(_) | ConnectFailure::TrustStore,
+        )) => "set the CA certificate of the token endpoint with -X https.ca.location=FILE",
         _ => {
             "check sasl.oauthbearer.token.endpoint.url (a token endpoint or token file); https \
              requests use the proxy set in the environment"

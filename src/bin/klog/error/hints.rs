@@ -5,7 +5,7 @@
 
 use std::sync::OnceLock;
 
-use klog::client::Diagnostics;
+use klog::client::AuthFailure;
 use klog::cluster::{DEFAULT_NAME, Home, named_by_environment};
 pub use klog::toolkit::format::text::shell_quote;
 
@@ -22,14 +22,8 @@ pub enum Hint {
     Text(String),
     /// The broker denied access to a resource of this type.
     MissingAcl(Resource),
-    /// None of these bootstrap brokers could be reached.
-    NoBroker(Vec<String>),
-    /// The broker with this advertised address could not be reached.
-    Unreachable(String),
-    /// Authentication with this broker or token endpoint failed.
-    AuthFailed(String),
-    /// No credentials could be obtained from this source.
-    NoToken(String),
+    /// Authentication with a broker or a token endpoint failed.
+    AuthFailed(Option<AuthFailure>),
     NoController,
 }
 
@@ -54,8 +48,6 @@ pub enum Scope {
 /// runs.
 #[derive(Debug, Default)]
 pub struct HintContext {
-    /// Every client of the invocation records the causes of its connection failures here.
-    pub diagnostics: Diagnostics,
     pub spelling: Spelling,
     /// The path of every subcommand, such as `topic list`, with its scope.
     scopes: Vec<(String, Scope)>,
@@ -137,28 +129,9 @@ impl HintContext {
         self.add_cluster_flags(&match hint {
             Hint::Text(text) => text.clone(),
             Hint::MissingAcl(resource) => self.acls.hint(*resource),
-            Hint::NoBroker(addresses) => {
-                let mut causes = addresses
-                    .iter()
-                    .filter_map(|address| self.diagnostics.connect_failure(address));
-                causes
-                    .find_map(connection::connect_hint)
-                    .unwrap_or(connection::NO_BROKER)
-                    .to_owned()
+            Hint::AuthFailed(cause) => {
+                connection::auth_hint(*cause, self.password_hint.get().copied()).to_owned()
             }
-            Hint::Unreachable(address) => {
-                connection::advertised_hint(self.diagnostics.connect_failure(address)).to_owned()
-            }
-            Hint::AuthFailed(server) => connection::auth_hint(
-                self.diagnostics.auth_failure(server),
-                self.password_hint.get().copied(),
-            )
-            .to_owned(),
-            Hint::NoToken(source) => connection::token_hint(
-                self.diagnostics.connect_failure(source),
-                self.diagnostics.auth_failure(source),
-            )
-            .to_owned(),
             Hint::NoController => format!(
                 "a majority of the voters must be running and able to reach each other (a voter \
                  with a new disk does not count){}",

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use klog::client::{Client, ClientConfig, ClientError, ConnectOptions, ErrorCode, Topics};
+use klog::client::{Client, ClientConfig, ClientError, ErrorCode, Topics};
 
 use super::Failure;
 
@@ -15,7 +15,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 pub struct Spelling {
     typed: OnceLock<Vec<String>>,
-    connection: OnceLock<(ClientConfig, ConnectOptions)>,
+    connection: OnceLock<ClientConfig>,
     topics: OnceLock<Vec<String>>,
     groups: OnceLock<Vec<String>>,
 }
@@ -33,8 +33,8 @@ impl Spelling {
     }
 
     /// Records how to reach the cluster. If a subcommand uses two, the first one counts.
-    pub fn set_connection(&self, config: &ClientConfig, options: &ConnectOptions) {
-        self.connection.get_or_init(|| (config.clone(), options.clone()));
+    pub fn set_connection(&self, config: &ClientConfig) {
+        self.connection.get_or_init(|| config.clone());
     }
 
     /// Returns a question such as "did you mean 'orders'?" if `failure` is about a missing topic or
@@ -70,25 +70,20 @@ fn nearest<'a>(typed: &str, names: &'a [String]) -> Option<&'a String> {
 
 /// Uses its own thread and client, because the subcommand's runtime may be gone or may be running
 /// the caller.
-fn list_blocking(connection: &(ClientConfig, ConnectOptions), kind: Kind) -> Option<Vec<String>> {
-    let (config, options) = connection.clone();
+fn list_blocking(connection: &ClientConfig, kind: Kind) -> Option<Vec<String>> {
+    let config = connection.clone();
     let lookup = std::thread::Builder::new().spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
-        let names = runtime.block_on(async {
-            tokio::time::timeout(LOOKUP_TIMEOUT, list(config, &options, kind)).await
-        });
+        let names = runtime
+            .block_on(async { tokio::time::timeout(LOOKUP_TIMEOUT, list(config, kind)).await });
         runtime.shutdown_background();
         names.ok()?.ok()
     });
     lookup.ok()?.join().ok()?
 }
 
-async fn list(
-    config: ClientConfig,
-    options: &ConnectOptions,
-    kind: Kind,
-) -> Result<Vec<String>, ClientError> {
-    let client = Client::connect_with(config, options).await?;
+async fn list(config: ClientConfig, kind: Kind) -> Result<Vec<String>, ClientError> {
+    let client = Client::connect(config).await?;
     match kind {
         Kind::Topic => {
             let cluster = client.metadata(Topics::All).await?;

@@ -67,6 +67,7 @@ mod tests {
             || ClientError::Connect {
                 address: "h:1".to_owned(),
                 source: std::io::Error::other("refused"),
+                cause: None,
             },
             || ClientError::broker("t-0", ErrorCode::MessageTooLarge, None),
             || ClientError::Usage("invalid call"),

@@ -5,7 +5,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use klog::client::{ClientError, ConnectFailure, Diagnostics};
+use klog::client::{ClientError, ConnectFailure};
 
 use super::Output;
 
@@ -24,7 +24,7 @@ enum Severity {
 impl Output {
     /// Prints `message`, which describes `error`, unless this outage was already reported.
     pub fn outage(&self, error: &ClientError, message: impl AsRef<str>) {
-        let severity = Some(Severity::of(error, &self.hints.diagnostics));
+        let severity = Some(Severity::of(error));
         let mut reported = reported();
         if severity <= *reported {
             return;
@@ -46,10 +46,10 @@ impl Output {
 }
 
 impl Severity {
-    fn of(error: &ClientError, diagnostics: &Diagnostics) -> Severity {
-        let fails_tls = |address: &str| {
+    fn of(error: &ClientError) -> Severity {
+        let fails_tls = |cause: Option<ConnectFailure>| {
             matches!(
-                diagnostics.connect_failure(address),
+                cause,
                 Some(
                     ConnectFailure::Certificate(_)
                         | ConnectFailure::ClientCertificateRejected
@@ -59,10 +59,10 @@ impl Severity {
             )
         };
         match error {
-            ClientError::NoBroker { tried } if tried.iter().any(|one| fails_tls(&one.address)) => {
+            ClientError::NoBroker { tried } if tried.iter().any(|one| fails_tls(one.cause)) => {
                 Severity::Rejected
             }
-            ClientError::Connect { address, .. } if fails_tls(address) => Severity::Rejected,
+            ClientError::Connect { cause, .. } if fails_tls(*cause) => Severity::Rejected,
             ClientError::Login { .. } | ClientError::NoToken { .. } => Severity::Rejected,
             ClientError::NoBroker { .. }
             | ClientError::Connect { .. }

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use anyhow::Context as _;
 
 use klog::client::{
-    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, ignored_login_options,
+    ClientConfig, ConfigError, Property as ClientProperty, ignored_login_options,
     login_module_properties,
 };
 use klog::registry::{ISSUER_PROPERTY, URL_PROPERTY};
@@ -29,7 +29,7 @@ pub const TOKEN_ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
 const CLIENT_SECRETS: [&str; 3] = [
     "sasl.oauthbearer.client.credentials.client.secret",
     "sasl.oauthbearer.client.secret",
-    ConnectProperty::PASSWORD_COMMAND,
+    ClientProperty::PASSWORD_COMMAND,
 ];
 
 /// Groups of properties that override each other.
@@ -38,7 +38,7 @@ const SYNONYMS: &[&[&str]] = &[
     &["sasl.mechanism", "sasl.mechanisms"],
     &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"],
     &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"],
-    &["sasl.password", ConnectProperty::PASSWORD_COMMAND],
+    &["sasl.password", ClientProperty::PASSWORD_COMMAND],
     &["ssl.ca.location", "ssl.ca.pem", "ssl.truststore.certificates", "ssl.truststore.location"],
     &[
         "ssl.certificate.location",
@@ -109,7 +109,7 @@ pub fn brokers(ctx: &Context) -> Option<String> {
 /// Returns whether setting `key` completely overrides `other`.
 pub fn overrides(key: &str, other: &str) -> bool {
     let is_in_jaas = key == "sasl.jaas.config"
-        && ["sasl.username", "sasl.password", ConnectProperty::PASSWORD_COMMAND].contains(&other);
+        && ["sasl.username", "sasl.password", ClientProperty::PASSWORD_COMMAND].contains(&other);
     key == other
         || is_in_jaas
         || SYNONYMS.iter().any(|names| names.contains(&key) && names.contains(&other))
@@ -313,7 +313,7 @@ impl ClientFile {
                     !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https.")
                 });
                 // The command prints the client secret.
-                properties.remove(ConnectProperty::PASSWORD_COMMAND);
+                properties.remove(ClientProperty::PASSWORD_COMMAND);
             }
             (Some(url), None) if url.starts_with("http") => {
                 self.withhold(
@@ -382,9 +382,9 @@ pub fn withheld(owner: &str, source: &str, key: &str, url: &str) -> String {
 
 /// Fails if the file sets a property that could run a program or redirect credentials.
 fn reject_privileged(path: &str, entries: &[Property]) -> Result<(), Failure> {
-    let privileged = entries.iter().find(|entry| {
-        ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged)
-    });
+    let privileged = entries
+        .iter()
+        .find(|entry| ClientProperty::find(&entry.key).is_some_and(ClientProperty::is_privileged));
     let Some(Property { line, key, .. }) = privileged else { return Ok(()) };
     let message = format!(
         "{path}, line {line}: a -F file cannot set {key}, because it could run a program or \
@@ -481,7 +481,7 @@ fn usable_value(
 
     // The Java client accepts most values in any case.
     let lowercase = value.to_ascii_lowercase();
-    let mut set = |value: &str| ConnectOptions::default().set(probe, key, value);
+    let mut set = |value: &str| probe.set(key, value);
     match set(value) {
         Ok(()) => Ok(Some(value.clone())),
         Err(ConfigError::Unknown { .. }) => {

@@ -8,8 +8,7 @@ use std::fmt;
 
 use anyhow::Context as _;
 use klog::client::{
-    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, Password,
-    SecurityConfig, with_port,
+    ClientConfig, ConfigError, LoginMechanism, Password, Property, SecurityConfig, with_port,
 };
 use klog::cluster::{self, ClusterError};
 
@@ -34,7 +33,6 @@ const OVERRIDDEN_PASSWORD_HINT: &str =
 #[derive(Debug)]
 pub struct SessionConfig {
     pub client: ClientConfig,
-    pub options: ConnectOptions,
     /// Whether a proxy or an address map applies. A loopback address then belongs to another
     /// machine.
     pub(super) is_tunneled: bool,
@@ -268,7 +266,7 @@ pub fn config_for_side(
 
     // Both sides share KLOG_SASL_PASSWORD, so it does not override the password in a profile.
     let has_own = |profile: &Profile| {
-        ["sasl.password", ConnectProperty::PASSWORD_COMMAND, "sasl.jaas.config"]
+        ["sasl.password", Property::PASSWORD_COMMAND, "sasl.jaas.config"]
             .iter()
             .any(|key| profile.properties.contains_key(*key))
     };
@@ -305,36 +303,34 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let out = ctx.out;
     out.debug(format!("brokers {} ({})", chosen.list, chosen.source));
     let mut client = parse_brokers(&chosen.list, &chosen.source.to_string())?;
-    let mut options = ConnectOptions::new(out.hints.diagnostics.clone());
 
     let is_tunneled = has_tunnel(ctx, profile);
-    let generated_user =
-        if is_tunneled { None } else { apply_local_cluster(ctx, &mut client, &mut options) };
+    let generated_user = if is_tunneled { None } else { apply_local_cluster(ctx, &mut client) };
     for (key, value) in command.defaults {
         client.set(key, value)?;
     }
 
     let from_profile =
         profile.map(|profile| file.applicable_properties(profile, out)).unwrap_or_default();
-    apply_profile(ctx, &from_profile, &file, &mut client, &mut options)?;
-    let profile_secrets = ProfileSecrets::new(&client.security, &options, &from_profile);
+    apply_profile(ctx, &from_profile, &file, &mut client)?;
+    let profile_secrets = ProfileSecrets::new(&client.security, &from_profile);
 
     for (key, value) in &file.properties {
-        set_property(&mut client, &mut options, key, value).with_context(|| file.path.clone())?;
+        set_property(&mut client, key, value).with_context(|| file.path.clone())?;
     }
     apply_protocol_prefix(&chosen.list, profile, &mut client.security);
 
-    let had_command = options.supplies_credentials(&client.security);
+    let had_command = client.security.has_external_credentials();
     let saved_password = client.security.password.reveal().to_owned();
     if let Some(password) = &password {
-        options.set(&mut client, "sasl.password", password)?;
+        client.set("sasl.password", password)?;
     }
     for (key, value) in command.required {
-        options.set(&mut client, key, value)?;
+        client.set(key, value)?;
     }
-    apply_explicit_properties(ctx, &mut client, &mut options)?;
+    apply_explicit_properties(ctx, &mut client)?;
 
-    let is_supplied = options.supplies_credentials(&client.security);
+    let is_supplied = client.security.has_external_credentials();
     let uses_saved_secret = profile_secrets.are_used(&client.security, is_supplied);
     let mut secret_store = uses_saved_secret.then_some(SecretStore::Profile);
     let lacks_user = client.security.username.is_empty()
@@ -383,7 +379,7 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     let destination =
         client_file::with_token_endpoint(&chosen.list, client.security.oauth.endpoint.as_deref());
     file.report_local_reads(|key| !registry_keys::is_property(key), &destination, out);
-    Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, secret_store, out })
+    Ok(SessionConfig { client, is_tunneled, brokers: chosen, secret_store, out })
 }
 
 /// The secrets that a profile supplies, before other sources override them.
@@ -396,22 +392,18 @@ struct ProfileSecrets {
 
 impl ProfileSecrets {
     /// Call this right after `from_profile` is applied.
-    fn new(
-        security: &SecurityConfig,
-        options: &ConnectOptions,
-        from_profile: &BTreeMap<String, String>,
-    ) -> ProfileSecrets {
+    fn new(security: &SecurityConfig, from_profile: &BTreeMap<String, String>) -> ProfileSecrets {
         ProfileSecrets {
             password: security.password.clone(),
             client_secret: security.oauth.client_secret.clone(),
-            has_command: options.supplies_credentials(security)
-                && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND),
+            has_command: security.has_external_credentials()
+                && from_profile.contains_key(Property::PASSWORD_COMMAND),
             token_file: security.oauth.endpoint.clone().filter(|url| url.starts_with("file:")),
         }
     }
 
     /// Returns whether the final config still uses one of them. `is_supplied` is the final result
-    /// of [`ConnectOptions::supplies_credentials`].
+    /// of [`SecurityConfig::has_external_credentials`].
     fn are_used(&self, security: &SecurityConfig, is_supplied: bool) -> bool {
         let is_kept =
             |saved: &Password, used: &Password| saved == used && !used.reveal().is_empty();
@@ -424,7 +416,7 @@ impl ProfileSecrets {
 
 /// Returns whether `-X` or the profile sets a proxy or an address map.
 fn has_tunnel(ctx: &Context, profile: Option<&Profile>) -> bool {
-    [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP].into_iter().any(|key| {
+    [Property::PROXY, Property::ADDRESS_MAP].into_iter().any(|key| {
         let saved = profile.and_then(|profile| profile.properties.get(key)).map(String::as_str);
         ctx.connection.property(key).or(saved).is_some_and(|value| !value.is_empty())
     })
@@ -443,14 +435,10 @@ fn apply_protocol_prefix(brokers: &str, profile: Option<&Profile>, security: &mu
 
 /// Applies the defaults of the local cluster that the brokers belong to. Returns its generated user
 /// and password without applying them, because that password is used only with its own user name.
-fn apply_local_cluster(
-    ctx: &Context,
-    client: &mut ClientConfig,
-    options: &mut ConnectOptions,
-) -> Option<(String, Password)> {
+fn apply_local_cluster(ctx: &Context, client: &mut ClientConfig) -> Option<(String, Password)> {
     let state = read_state(cluster::Home::serving(&client.bootstrap_servers))?;
     if ctx.connection.property("client.id") == Some(cluster::LAUNCHER_CLIENT_ID) {
-        state.pin_nodes(options);
+        state.pin_nodes(client);
     }
 
     client.security = state.security();
@@ -468,7 +456,6 @@ fn apply_profile(
     from_profile: &BTreeMap<String, String>,
     file: &ClientFile,
     client: &mut ClientConfig,
-    options: &mut ConnectOptions,
 ) -> anyhow::Result<()> {
     // Skip profile properties that are overridden. Their values may be invalid by now, such as the
     // path of a deleted file.
@@ -479,13 +466,13 @@ fn apply_profile(
         .chain(ctx.connection.properties().map(|(key, _)| key))
         .collect();
     // Address map entries add to those of the profile.
-    later.retain(|key| *key != ConnectProperty::ADDRESS_MAP);
+    later.retain(|key| *key != Property::ADDRESS_MAP);
 
     for (key, value) in from_profile
         .iter()
         .filter(|(key, _)| !later.iter().any(|later| client_file::overrides(later, key)))
     {
-        set_property(client, options, key, value).with_context(|| {
+        set_property(client, key, value).with_context(|| {
             format!("invalid profile in {}", profiles::path().unwrap_or_default().display())
         })?;
     }
@@ -493,11 +480,7 @@ fn apply_profile(
 }
 
 /// Applies the `-X` properties.
-fn apply_explicit_properties(
-    ctx: &Context,
-    client: &mut ClientConfig,
-    options: &mut ConnectOptions,
-) -> anyhow::Result<()> {
+fn apply_explicit_properties(ctx: &Context, client: &mut ClientConfig) -> anyhow::Result<()> {
     for property in &ctx.connection.property {
         let Some((key, value)) = property.split_once('=').map(to_kafka_property) else {
             return Err(Failure::usage(format!(
@@ -506,7 +489,7 @@ fn apply_explicit_properties(
             ))
             .into());
         };
-        set_property(client, options, key, value)?;
+        set_property(client, key, value)?;
         client_file::report_ignored_options("-X", key, value, ctx.out);
     }
     Ok(())
@@ -514,13 +497,8 @@ fn apply_explicit_properties(
 
 /// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not
 /// use it.
-fn set_property(
-    client: &mut ClientConfig,
-    options: &mut ConnectOptions,
-    key: &str,
-    value: &str,
-) -> Result<(), ConfigError> {
-    if registry_keys::is_property(key) { Ok(()) } else { options.set(client, key, value) }
+fn set_property(client: &mut ClientConfig, key: &str, value: &str) -> Result<(), ConfigError> {
+    if registry_keys::is_property(key) { Ok(()) } else { client.set(key, value) }
 }
 
 /// Strips a prefix such as `SASL_SSL://`.

@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 
-use klog::client::{ClientConfig, ConnectOptions, ConnectProperty};
+use klog::client::{ClientConfig, Property};
 use klog::cluster::Service;
 use klog::registry::{
     ISSUER_PROPERTY, RegistryClient, RegistryConfig, URL_PROPERTY, USER_INFO_PROPERTY,
@@ -46,10 +46,8 @@ impl Source {
         properties: impl IntoIterator<Item = (String, String)>,
     ) -> Source {
         let mut properties = Vec::from_iter(properties);
-        let proxy = properties
-            .iter()
-            .rfind(|(key, _)| key == ConnectProperty::PROXY)
-            .map(|(_, url)| url.clone());
+        let proxy =
+            properties.iter().rfind(|(key, _)| key == Property::PROXY).map(|(_, url)| url.clone());
         properties.retain(|(key, value)| is_property(key) && !value.is_empty());
         Source { kind, name: name.into(), properties, proxy }
     }
@@ -238,9 +236,9 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     }
 
     if config.inherits_sasl() {
-        let SessionConfig { client, options, secret_store, .. } = config::config(&quiet)?;
+        let SessionConfig { client, secret_store, .. } = config::config(&quiet)?;
         selection.check_inherited_secret(secret_store, &config, &file, &quiet)?;
-        config.inherit_sasl(client.security, options);
+        config.inherit_sasl(client);
         file.report_local_reads(
             |key| key.starts_with("sasl."),
             &client_file::shown_servers(config.url()),
@@ -267,7 +265,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
 fn local_registry(quiet: &Context, out: Output) -> anyhow::Result<Option<RegistryConfig>> {
     let session = config::config(quiet)?;
     let home = session.local_cluster();
-    let SessionConfig { client, options, brokers, .. } = session;
+    let SessionConfig { client, brokers, .. } = session;
     let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else {
         return Ok(None);
     };
@@ -276,7 +274,7 @@ fn local_registry(quiet: &Context, out: Output) -> anyhow::Result<Option<Registr
     }
     let mut config = RegistryConfig::new(&url)?;
     if client.security.login {
-        config.inherit_sasl(client.security, options);
+        config.inherit_sasl(client);
     }
     Ok(Some(config))
 }
@@ -313,7 +311,7 @@ fn sources(
         );
         if !is_property(key) {
             // Reports a misspelled key, even if the subcommand never connects to a broker.
-            ConnectOptions::default().set(&mut ClientConfig::default(), key, value)?;
+            ClientConfig::default().set(key, value)?;
         }
         explicit.push((key.to_owned(), value.to_owned()));
     }

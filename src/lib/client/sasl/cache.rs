@@ -93,6 +93,13 @@ impl SecretCache {
     }
 }
 
+/// A cache is no part of the value of the config that holds it.
+impl PartialEq for SecretCache {
+    fn eq(&self, _: &SecretCache) -> bool {
+        true
+    }
+}
+
 impl Secret {
     /// Wraps a secret that a retry would not replace.
     pub fn new(text: Password) -> Secret {

@@ -11,7 +11,7 @@ use nix::sys::signal::{SigSet, SigmaskHow};
 use super::cache::{FetchError, Issued, Secret, SecretCache};
 use super::token::{jwt_lifetime, no_token, sanitize};
 use crate::access::Password;
-use crate::client::{AuthFailure, ClientError, Diagnostics};
+use crate::client::{ClientError, CredentialFailure};
 
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -23,7 +23,7 @@ const SHELL_OPERATORS: [&str; 6] = ["|", "||", "&&", ";", "<", ">"];
 
 /// A program and its arguments, with the cached result. Only the program's name is shown, because
 /// an argument may be a secret.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct SecretCommand {
     program: String,
     arguments: Vec<String>,
@@ -31,13 +31,12 @@ pub struct SecretCommand {
 }
 
 /// How to run a [`SecretCommand`].
-pub struct Invocation<'a> {
+pub struct Invocation {
     pub timeout: Duration,
     /// Extracts the secret and its lifetime from stdout. The error must not quote it.
     pub parse: fn(&str) -> Result<(Password, Duration), &'static str>,
-    /// Recorded in `diagnostics` if there is no secret.
-    pub failure: AuthFailure,
-    pub diagnostics: &'a Diagnostics,
+    /// The cause of the error if there is no secret.
+    pub failure: CredentialFailure,
 }
 
 impl SecretCommand {
@@ -59,7 +58,7 @@ impl SecretCommand {
     /// Returns the cached secret, and runs the program if that is about to expire.
     pub async fn get(
         &self,
-        Invocation { timeout, parse, failure, diagnostics }: Invocation<'_>,
+        Invocation { timeout, parse, failure }: Invocation,
     ) -> Result<Secret, ClientError> {
         let command = self.clone();
         let source = self.to_string();
@@ -75,10 +74,7 @@ impl SecretCommand {
             }
         };
         let secret = self.cache.get(&source, Box::new(fetch)).await;
-        if secret.is_err() {
-            diagnostics.record_auth(&source, Some(failure));
-        }
-        secret
+        secret.map_err(|error| error.caused_by(failure))
     }
 
     /// Returns stdout, or why the program failed. Blocks.

@@ -13,11 +13,13 @@ use tokio::time::Instant;
 mod aws;
 mod cache;
 mod command;
+mod source;
 mod token;
 
-pub(super) use aws::{AwsConfig, MSK_IAM};
+pub(super) use aws::MSK_IAM;
 pub(crate) use cache::Secret;
 pub(super) use command::SecretCommand;
+pub use source::CredentialSource;
 pub(crate) use token::CredentialProvider;
 
 use super::{AuthFailure, Boxed, ClientError, Connection, LoginMechanism, SecurityConfig};
@@ -132,8 +134,8 @@ impl Credentials {
         provider: &'a CredentialProvider,
     ) -> Boxed<'a, Credentials> {
         Box::pin(async move {
-            if provider.options.uses_iam(config) {
-                let signer = IamSigner::new(address, &provider.options).await?;
+            if config.uses_iam() {
+                let signer = IamSigner::new(address, &config.credential_source).await?;
                 return Ok(Credentials::Iam(signer));
             }
             match config.mechanism {
@@ -148,8 +150,8 @@ impl Credentials {
                         SaslMechanism::Scram(mechanism) => Credentials::Scram(mechanism, password),
                     })
                 }
-                Some(LoginMechanism::Password(_)) | None => {
-                    let has_command = provider.options.command.is_some();
+                Some(LoginMechanism::Password(_) | LoginMechanism::MskIam) | None => {
+                    let has_command = config.credential_source.command.is_some();
                     Err(ClientError::Usage(missing_properties(config, has_command)))
                 }
             }
@@ -216,14 +218,18 @@ async fn authenticate(
     };
 
     match result {
-        Err(ClientError::Login { address, user, reason }) => {
+        Err(ClientError::Login { address, user, reason, cause }) => {
             let may_get_newer = credentials.invalidate();
             if !may_get_newer {
-                return Err(ClientError::Login { address, user, reason });
+                return Err(ClientError::Login { address, user, reason, cause });
             }
             // The error is retriable, and the next connection gets new credentials.
-            connection.diagnostics().record_connect(&address, None);
-            return Err(ClientError::Disconnected { address, api: "SaslAuthenticate", reason });
+            return Err(ClientError::Disconnected {
+                address,
+                api: "SaslAuthenticate",
+                reason,
+                cause: None,
+            });
         }
         result => result?,
     }
@@ -299,9 +305,10 @@ impl SaslExchange<'_> {
 
     /// Sends a signed request, as `AWS_MSK_IAM` or as an OAUTHBEARER token.
     async fn iam(&mut self, signer: &IamSigner) -> Result<(), ClientError> {
-        let result = match self.config.mechanism {
-            None => self.send(signer.payload()).await.map(drop),
-            Some(_) => self.oauth_bearer(&signer.token()).await,
+        let result = if self.config.mechanism == Some(LoginMechanism::MskIam) {
+            self.send(signer.payload()).await.map(drop)
+        } else {
+            self.oauth_bearer(&signer.token()).await
         };
         result.map_err(|error| match error {
             ClientError::Login { reason, .. } => {
@@ -333,6 +340,7 @@ impl SaslExchange<'_> {
                 address,
                 api: "SaslAuthenticate",
                 reason: RATE_LIMITED.to_owned(),
+                cause: None,
             });
         }
         Err(self.error(
@@ -342,12 +350,11 @@ impl SaslExchange<'_> {
     }
 
     fn error(&self, reason: String, cause: Option<AuthFailure>) -> ClientError {
-        let address = self.connection.address();
-        self.connection.diagnostics().record_auth(address, cause);
         ClientError::Login {
-            address: address.to_owned(),
+            address: self.connection.address().to_owned(),
             user: self.config.user().to_owned(),
             reason,
+            cause,
         }
     }
 }
@@ -362,12 +369,8 @@ mod tests {
     async fn authenticated(script: Script) -> (Arc<FakeBroker>, Connection) {
         let broker = FakeBroker::start(script).await;
         let client = broker.sasl_client();
-        let connection = Connection::open(
-            &client.config().bootstrap_servers[0],
-            client.config(),
-            &<_>::default(),
-        )
-        .await;
+        let connection =
+            Connection::open(&client.config().bootstrap_servers[0], client.config()).await;
         (broker, connection.expect("authenticates"))
     }
 

@@ -11,11 +11,13 @@ use serde_json::Value;
 
 use super::cache::{FetchError, Issued, Secret, SecretCache};
 use super::command::{Invocation, first_line};
+use super::source::CredentialSource;
 use crate::access::Password;
 use crate::client::blocking::block_on;
 use crate::client::http::{HttpBody, HttpClient, HttpEndpoint, HttpPolicy, HttpResponse, Method};
+use crate::client::socks::SocksProxy;
 use crate::client::{
-    AuthFailure, ClientError, ConnectFailure, ConnectOptions, OAuthConfig, SecurityConfig,
+    AuthFailure, ClientError, ConnectFailure, CredentialFailure, OAuthConfig, SecurityConfig,
 };
 use crate::config::text;
 use crate::types::backoff;
@@ -34,21 +36,22 @@ const NO_CLIENT_CREDENTIALS: &str = "cannot request a token: set sasl.oauthbeare
      sasl.oauthbearer.client.secret (or KLOG_SASL_PASSWORD)";
 
 /// Supplies the secrets of one client. [`ClientError::NoToken`] means that a retry may succeed.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct CredentialProvider {
-    pub options: ConnectOptions,
+    /// The way to the token endpoint.
+    proxy: Option<SocksProxy>,
     /// The token from the token endpoint.
     tokens: Arc<SecretCache>,
 }
 
 impl CredentialProvider {
-    pub fn new(options: ConnectOptions) -> CredentialProvider {
-        CredentialProvider { options, tokens: Arc::default() }
+    pub fn new(proxy: Option<SocksProxy>) -> CredentialProvider {
+        CredentialProvider { proxy, tokens: Arc::default() }
     }
 
     /// Returns the password for PLAIN or SCRAM.
     pub async fn password(&self, config: &SecurityConfig) -> Result<Secret, ClientError> {
-        command_output_or(&self.options, &config.password).await
+        command_output_or(&config.credential_source, &config.password).await
     }
 
     /// Returns the token for OAUTHBEARER.
@@ -58,14 +61,15 @@ impl CredentialProvider {
             let token = text::read(path).map_err(|error| no_token(url, error))?;
             return validate(&token, url).map(Secret::new);
         }
-        let oauth = config.oauth.clone();
+        let config = config.clone();
         let endpoint = url.clone();
-        let options = self.options.clone();
-        self.tokens.get(url, Box::new(move || request_token(&oauth, &endpoint, &options))).await
+        let proxy = self.proxy.clone();
+        let fetch = move || request_token(&config, &endpoint, proxy.as_ref());
+        self.tokens.get(url, Box::new(fetch)).await
     }
 
     async fn password_as_token(&self, config: &SecurityConfig) -> Result<Secret, ClientError> {
-        let command = self.options.command.as_ref();
+        let command = config.credential_source.command.as_ref();
         // Next to a username or client id, the password is a secret that must not be sent to the
         // broker as a token.
         if !config.username.is_empty()
@@ -81,8 +85,7 @@ impl CredentialProvider {
         let source = command.to_string();
         if let Err(error) = validate(token.text.reveal(), &source) {
             token.invalidate();
-            self.options.diagnostics.record_auth(&source, Some(AuthFailure::Command));
-            return Err(error);
+            return Err(error.caused_by(CredentialFailure::Command));
         }
         Ok(token)
     }
@@ -90,25 +93,25 @@ impl CredentialProvider {
 
 /// Returns the output of `sasl.password.command`, or `configured` if there is no command.
 async fn command_output_or(
-    options: &ConnectOptions,
+    source: &CredentialSource,
     configured: &Password,
 ) -> Result<Secret, ClientError> {
-    let Some(command) = &options.command else { return Ok(Secret::new(configured.clone())) };
-    let timeout = options.command_timeout();
-    let diagnostics = &options.diagnostics;
+    let Some(command) = &source.command else { return Ok(Secret::new(configured.clone())) };
+    let timeout = source.command_timeout;
     command
-        .get(Invocation { timeout, parse: first_line, failure: AuthFailure::Command, diagnostics })
+        .get(Invocation { timeout, parse: first_line, failure: CredentialFailure::Command })
         .await
 }
 
 /// Requests a token with the client credentials grant. Blocks.
 fn request_token(
-    oauth: &OAuthConfig,
+    config: &SecurityConfig,
     url: &str,
-    options: &ConnectOptions,
+    proxy: Option<&SocksProxy>,
 ) -> Result<Issued, FetchError> {
+    let oauth = &config.oauth;
     let client_secret = match oauth.client_secret.reveal() {
-        "" => block_on(command_output_or(options, &oauth.client_secret))?,
+        "" => block_on(command_output_or(&config.credential_source, &oauth.client_secret))?,
         _ => Secret::new(oauth.client_secret.clone()),
     };
     let requested_at = Instant::now();
@@ -118,7 +121,7 @@ fn request_token(
         return Err(ClientError::Usage(NO_CLIENT_CREDENTIALS).into());
     }
 
-    let response = post_grant(oauth, secret, url, options)?;
+    let response = post_grant(oauth, secret, url, proxy)?;
     let status = response.status;
     let body: Value = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
     if !status.is_success() {
@@ -135,8 +138,8 @@ fn request_token(
         let error = if may_retry {
             no_token(url, reason)
         } else {
-            options.diagnostics.record_auth(url, Some(AuthFailure::TokenEndpoint));
-            ClientError::Login { address: url.to_owned(), user: id.to_owned(), reason }
+            let cause = Some(AuthFailure::TokenEndpoint);
+            ClientError::Login { address: url.to_owned(), user: id.to_owned(), reason, cause }
         };
         return Err(FetchError { error: Box::new(error), retry_after: response.retry_after });
     }
@@ -152,12 +155,12 @@ fn request_token(
     })
 }
 
-/// Sends the grant to the token endpoint, and records whether the endpoint was reachable. Blocks.
+/// Sends the grant to the token endpoint. Blocks.
 fn post_grant(
     oauth: &OAuthConfig,
     secret: &str,
     url: &str,
-    options: &ConnectOptions,
+    proxy: Option<&SocksProxy>,
 ) -> Result<HttpResponse, ClientError> {
     let credentials = format!("{}:{}", encoded(oauth, &oauth.client_id), encoded(oauth, secret));
     let headers = vec![
@@ -169,22 +172,26 @@ fn post_grant(
         form += &format!("&scope={}", encoded(oauth, &oauth.scope));
     }
 
-    let diagnostics = &options.diagnostics;
     let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
     let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers, is_local: false }];
-    let http =
-        match HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref()) {
-            Ok(http) => http,
-            Err(error) => {
-                diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
-                return Err(no_token(url, error));
-            }
-        };
+    let http = HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, proxy)
+        .map_err(|error| endpoint_error(url, error, Some(ConnectFailure::TrustStore)))?;
 
     let body = HttpBody { content_type: "application/x-www-form-urlencoded", text: &form };
     let response = http.send(&Method::POST, "", Some(body));
-    diagnostics.record_connect(url, response.as_ref().err().and_then(ConnectFailure::from_io));
-    response.map_err(|error| no_token(url, error))
+    response.map_err(|error| endpoint_error(url, &error, ConnectFailure::from_io(&error)))
+}
+
+fn endpoint_error(
+    url: &str,
+    reason: impl std::fmt::Display,
+    cause: Option<ConnectFailure>,
+) -> ClientError {
+    ClientError::NoToken {
+        from: url.to_owned(),
+        reason: reason.to_string(),
+        cause: cause.map(CredentialFailure::Endpoint),
+    }
 }
 
 /// Prefers `expires_in`, which is independent of clocks, to the `exp` claim of a JWT.
@@ -234,7 +241,7 @@ pub fn sanitize(text: &str) -> String {
 }
 
 pub fn no_token(from: &str, reason: impl std::fmt::Display) -> ClientError {
-    ClientError::NoToken { from: from.to_owned(), reason: reason.to_string() }
+    ClientError::NoToken { from: from.to_owned(), reason: reason.to_string(), cause: None }
 }
 
 #[cfg(test)]

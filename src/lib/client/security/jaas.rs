@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{LoginMechanism, SecurityConfig};
 use crate::access::{Password, SaslMechanism, jaas_options};
+use crate::client::ConfigError;
 use crate::types::CollectMap as _;
 
 /// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start
@@ -27,12 +28,88 @@ const TOKEN_FILE_OPTION: &str = "oauth.access.token.location";
 const OTHER_GRANT_PREFIXES: [&str; 3] =
     ["oauth.password.grant.", "oauth.refresh.token", "oauth.client.assertion"];
 
-/// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is an
-/// `OAuthBearerLoginModule` whose way to authenticate klog supports.
+/// Each property with its equivalent option of AWS's login modules.
+const AWS_OPTIONS: [(&str, &str); 5] = [
+    ("sasl.aws.profile", "awsProfileName"),
+    ("sasl.aws.role.arn", "awsRoleArn"),
+    ("sasl.aws.role.external.id", "awsRoleExternalId"),
+    ("sasl.aws.role.session.name", "awsRoleSessionName"),
+    ("sasl.aws.sts.region", "awsStsRegion"),
+];
+/// Ignoring this option would assume the role with other credentials than the file names.
+const AWS_KEY_OPTION: &str = "awsRoleAccessKeyId";
+
+/// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is AWS's
+/// `IAMLoginModule`, or an `OAuthBearerLoginModule` whose way to authenticate klog supports.
 ///
 /// Code that merges properties from several sources must substitute these, so that each setting has
 /// one name. An empty value unsets a property.
-pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
+pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
+    let mut options = jaas_options(jaas).filter(|options| !options.contains_key(AWS_KEY_OPTION))?;
+    let is_iam_module =
+        jaas.split_whitespace().next().is_some_and(|module| module.ends_with("IAMLoginModule"));
+    let mut properties = if is_iam_module {
+        vec![("sasl.mechanism", LoginMechanism::MskIam.name().to_owned())]
+    } else {
+        oauth_module_properties(jaas)?
+    };
+    // AWS's library prefers the profile, and then does not assume the role.
+    if options.contains_key("awsProfileName") {
+        options.remove("awsRoleArn");
+    }
+    // A module that sets any part of the identity replaces all of it.
+    if AWS_OPTIONS.iter().any(|(_, option)| options.contains_key(option)) {
+        for (key, option) in AWS_OPTIONS {
+            let value = options.remove(option).unwrap_or_default();
+            properties.push((key, value));
+        }
+    }
+    Some(properties)
+}
+
+/// Returns the options in a `sasl.jaas.config` value that have no effect in klog.
+#[doc(hidden)]
+pub fn ignored_login_options(jaas: &str) -> Vec<&str> {
+    let is_expanded = login_module_properties(jaas).is_some();
+    let is_applied = |name: &str| {
+        if is_expanded {
+            is_oauth_option(name) || AWS_OPTIONS.iter().any(|(_, option)| *option == name)
+        } else {
+            ["username", "password", "tokenauth"].contains(&name)
+        }
+    };
+    // After a stray quote, a part of a password looks like a name.
+    let is_name = |name: &str| {
+        !name.is_empty()
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte))
+    };
+    jaas_options(jaas)
+        .unwrap_or_default()
+        .into_keys()
+        .filter(|name| is_name(name) && !is_applied(name))
+        .collect()
+}
+
+/// Fails if a `sasl.jaas.config` value selects an identity that klog cannot take.
+pub fn check_identity_options(jaas: &str) -> Result<(), ConfigError> {
+    let expected = if jaas.contains(AWS_KEY_OPTION) {
+        format!(
+            "no {AWS_KEY_OPTION}: put the keys and the role in an AWS profile, and name it in \
+             awsProfileName"
+        )
+    } else if let Some(option) = unsupported_identity_option(jaas) {
+        format!(
+            "no {option}, because klog would authenticate as someone else: use only client \
+             credentials, or get the token with --password-command"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(ConfigError::BadValue { key: "sasl.jaas.config", value: "…".to_owned(), expected })
+}
+
+/// The part of [`login_module_properties`] for an `OAuthBearerLoginModule`.
+fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
     let options = jaas_options(jaas).filter(|options| {
         jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username")
     })?;
@@ -87,7 +164,7 @@ pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
 
 /// Returns an option of a `sasl.jaas.config` value that selects the identity in a way that klog
 /// cannot apply.
-pub fn unsupported_identity_option(jaas: &str) -> Option<&str> {
+fn unsupported_identity_option(jaas: &str) -> Option<&str> {
     let is_unsupported = |name: &str, value: &str| match name {
         "oauth.client.credentials.grant.type" => value != "client_credentials",
         _ => OTHER_GRANT_PREFIXES.iter().any(|prefix| name.starts_with(prefix)),
@@ -99,7 +176,7 @@ pub fn unsupported_identity_option(jaas: &str) -> Option<&str> {
 }
 
 /// Returns whether [`oauth_module_properties`] applies this option.
-pub fn is_oauth_option(name: &str) -> bool {
+fn is_oauth_option(name: &str) -> bool {
     name == TOKEN_FILE_OPTION
         || extension_name(name).is_some()
         || OAUTH_OPTIONS.iter().any(|(_, names)| names.contains(&name))
@@ -116,13 +193,16 @@ impl SecurityConfig {
         let mut options = jaas_options(text)?;
         self.username = options.remove("username")?;
         self.password = Password::new(options.remove("password")?);
+        self.credential_source.command = None;
         self.is_delegated =
             options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
         if self.mechanism == Some(LoginMechanism::OAuthBearer) && !text.contains("OAuth") {
             self.mechanism = None;
         }
-        if text.contains("PlainLoginModule") {
-            self.mechanism.get_or_insert(LoginMechanism::Password(SaslMechanism::Plain));
+        if text.contains("PlainLoginModule")
+            && matches!(self.mechanism, None | Some(LoginMechanism::MskIam))
+        {
+            self.mechanism = Some(LoginMechanism::Password(SaslMechanism::Plain));
         }
         Some(())
     }

@@ -10,11 +10,12 @@ mod store;
 mod tls;
 pub(crate) mod trust;
 
-pub use jaas::oauth_module_properties;
-pub(super) use jaas::{is_oauth_option, unsupported_identity_option};
+pub(super) use jaas::check_identity_options;
+pub use jaas::{ignored_login_options, login_module_properties};
 pub use store::{KeyStore, StoreSource, TrustStore};
 pub(crate) use tls::{CaUsedAsEndEntity, connect_tls, connect_tls_with, tls_config};
 
+use super::sasl::{CredentialSource, MSK_IAM};
 use crate::access::{Password, SaslMechanism};
 
 /// TLS and SASL configuration. Both Kafka's and librdkafka's property names are supported.
@@ -35,6 +36,8 @@ pub struct SecurityConfig {
     pub is_delegated: bool,
     /// For [`LoginMechanism::OAuthBearer`].
     pub oauth: OAuthConfig,
+    /// The password command and the AWS identity.
+    pub credential_source: CredentialSource,
     /// Trusted CA certificates or broker certificates.
     pub trusted: TrustStore,
     /// The client certificate and key, for mutual TLS.
@@ -52,6 +55,8 @@ pub enum LoginMechanism {
     Password(SaslMechanism),
     /// OAUTHBEARER, with a token (KIP-255).
     OAuthBearer,
+    /// `AWS_MSK_IAM`, with a request that is signed with AWS credentials.
+    MskIam,
 }
 
 /// OAUTHBEARER configuration. Property names below omit the `sasl.oauthbearer.` prefix.
@@ -82,10 +87,11 @@ impl LoginMechanism {
         match self {
             LoginMechanism::Password(mechanism) => mechanism.name(),
             LoginMechanism::OAuthBearer => "OAUTHBEARER",
+            LoginMechanism::MskIam => MSK_IAM,
         }
     }
 
-    /// Parses a SASL mechanism name.
+    /// Parses the name of a mechanism that klog's brokers support, which `AWS_MSK_IAM` is not.
     pub fn of_name(name: &str) -> Option<LoginMechanism> {
         SaslMechanism::ALL
             .map(LoginMechanism::Password)
@@ -129,6 +135,19 @@ impl OAuthConfig {
 }
 
 impl SecurityConfig {
+    /// Returns whether a command or AWS supplies the secret, so that no password is needed.
+    pub fn has_external_credentials(&self) -> bool {
+        self.credential_source.command.is_some() || self.uses_iam()
+    }
+
+    pub(super) fn uses_iam(&self) -> bool {
+        match self.mechanism {
+            Some(LoginMechanism::MskIam) => true,
+            Some(LoginMechanism::OAuthBearer) => self.credential_source.has_iam_handler,
+            Some(LoginMechanism::Password(_)) | None => false,
+        }
+    }
+
     /// Returns the username or OAuth client id, which may be empty.
     pub(super) fn user(&self) -> &str {
         if self.mechanism == Some(LoginMechanism::OAuthBearer) {

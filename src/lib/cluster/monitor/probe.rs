@@ -159,7 +159,7 @@ pub fn connect<'a>(
     config.request_timeout = time_limit;
     // Boxed, so that the TLS and SASL code is not compiled again for each subcommand that awaits
     // this.
-    Box::pin(async move { Connection::open(address, &config, &<_>::default()).await })
+    Box::pin(async move { Connection::open(address, &config).await })
 }
 
 /// Connects to the inter-broker listener with the cluster secret but no node id. Network faults and

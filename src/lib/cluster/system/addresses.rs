@@ -4,7 +4,7 @@
 use std::net::Ipv4Addr;
 
 use super::ports::HOST;
-use crate::client::{Client, ClientError, ConnectOptions};
+use crate::client::{Client, ClientConfig, ClientError};
 use crate::cluster::{ClusterError, ClusterState, NodeState};
 use crate::config;
 use crate::os::bridges;
@@ -13,20 +13,20 @@ impl ClusterState {
     /// Connects the launcher to the cluster through `brokers`, which must be among its nodes.
     #[doc(hidden)]
     pub async fn connect_launcher(&self, brokers: &str) -> Result<Client, ClientError> {
-        let mut options = ConnectOptions::default();
-        self.pin_nodes(&mut options);
-        Client::connect_with(self.launcher_config(brokers), &options).await
+        let mut config = self.launcher_config(brokers);
+        self.pin_nodes(&mut config);
+        Client::connect(config).await
     }
 
     /// Makes a client reach each node at the port that the launcher bound for it. A configured
     /// advertised address may lead to any other broker, which would get the cluster's records and
     /// its generated password.
     #[doc(hidden)]
-    pub fn pin_nodes(&self, options: &mut ConnectOptions) {
+    pub fn pin_nodes(&self, config: &mut ClientConfig) {
         for node in &self.nodes {
             let mut keys = self.settings.keys().chain(node.settings.keys());
             if keys.any(|key| key.starts_with("advertised.")) {
-                options.pinned.insert(node.id(), node.address());
+                config.route.pinned.insert(node.id(), node.address());
             }
         }
     }

@@ -157,7 +157,7 @@ fn with_plan(
         .enable_all()
         .build()
         .map_err(PageError::internal)?;
-    let client = runtime.block_on(Client::connect_with(config, &request.console.config.options))?;
+    let client = runtime.block_on(Client::connect(config))?;
     let endpoint = Endpoint { client: &client, runtime: &runtime };
 
     let mut scanner = Scanner::new(&request.console, &query, output)?;

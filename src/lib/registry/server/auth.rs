@@ -16,7 +16,7 @@ use super::error::{ApiError, ApiResult, Code};
 use super::lock;
 use super::permissions::Grants;
 use crate::client::{
-    Client, ClientConfig, ClientError, ConnectOptions, LoginMechanism, OAuthConfig, Password,
+    Client, ClientConfig, ClientError, CredentialSource, LoginMechanism, OAuthConfig, Password,
 };
 
 /// How long reads rely on what the brokers have accepted and allowed.
@@ -33,7 +33,6 @@ pub struct Authenticator {
     /// The registry's own connection, which is the template for those of its callers if it uses
     /// SASL.
     brokers: ClientConfig,
-    options: ConnectOptions,
     /// By the digest of the `Authorization` header.
     sessions: Mutex<HashMap<Digest, Arc<Session>>>,
     connections: Semaphore,
@@ -63,18 +62,12 @@ struct Session {
 }
 
 impl Authenticator {
-    pub fn new(
-        requires_auth: bool,
-        users: &[Password],
-        brokers: ClientConfig,
-        options: &ConnectOptions,
-    ) -> Authenticator {
+    pub fn new(requires_auth: bool, users: &[Password], brokers: ClientConfig) -> Authenticator {
         let users = users.iter().map(|user| digest(user.reveal())).collect();
         Authenticator {
             requires_auth,
             users,
             brokers,
-            options: options.clone(),
             sessions: Mutex::default(),
             connections: Semaphore::new(CONCURRENT_CONNECTIONS_MAX),
         }
@@ -124,7 +117,7 @@ impl Authenticator {
     ) -> ApiResult<(Client, Option<SemaphorePermit<'_>>)> {
         let permit = self.connections.acquire().await.ok();
         let Some(credentials) = &caller.credentials else {
-            let client = Box::pin(Client::connect_with(self.brokers.clone(), &self.options)).await;
+            let client = Box::pin(Client::connect(self.brokers.clone())).await;
             let unavailable = |error| Code::Store.with(format!("cannot check the ACLs: {error}"));
             return Ok((client.map_err(unavailable)?, permit));
         };
@@ -147,7 +140,7 @@ impl Authenticator {
         let mechanisms = match (&credentials.user, self.brokers.security.mechanism) {
             (None, _) => vec!["OAUTHBEARER"],
             (Some(_), Some(own @ LoginMechanism::Password(_))) => vec![own.name()],
-            (Some(_), Some(LoginMechanism::OAuthBearer) | None) => {
+            (Some(_), Some(LoginMechanism::OAuthBearer | LoginMechanism::MskIam) | None) => {
                 vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"]
             }
         };
@@ -176,8 +169,8 @@ impl Authenticator {
         security.is_delegated = false;
         security.oauth = OAuthConfig::default();
         // The registry's password command or IAM identity would authenticate any caller.
-        let options = self.options.without_credentials();
-        match Box::pin(Client::connect_with(config, &options)).await {
+        security.credential_source = CredentialSource::default();
+        match Box::pin(Client::connect(config)).await {
             Err(error) if error.is_retriable() && !matches!(error, ClientError::NoToken { .. }) => {
                 Err(Code::Store.with("cannot verify the credentials: the brokers are unavailable"))
             }

@@ -34,8 +34,7 @@ use self::id_file::IdFile;
 use self::routes::AccessPolicy;
 use self::store::Store;
 use crate::client::{
-    Acks, Client, ClientConfig, ClientError, ConnectOptions, ErrorCode, Isolation, NewTopic,
-    OffsetReset, Password,
+    Acks, Client, ClientConfig, ClientError, ErrorCode, Isolation, NewTopic, OffsetReset, Password,
 };
 use crate::http::ServerTls;
 use crate::os::Acceptor;
@@ -50,8 +49,6 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct RegistryServerConfig {
     /// The connection to the brokers.
     pub client: ClientConfig,
-    /// The options of that connection.
-    pub options: ConnectOptions,
     /// The topic that holds the state.
     pub topic: TopicName,
     /// The replication factor if the topic is created. Default: the number of brokers, at most 3.
@@ -108,7 +105,6 @@ impl RegistryServerConfig {
         RegistryServerConfig {
             start_timeout: client.api_timeout,
             client,
-            options: ConnectOptions::default(),
             topic,
             replicas: None,
             requires_auth,
@@ -144,19 +140,12 @@ impl RegistryServer {
             }
 
             let RegistryServerConfig {
-                requires_auth,
-                users,
-                authorization,
-                read_only,
-                tls,
-                options,
-                ..
+                requires_auth, users, authorization, read_only, tls, ..
             } = config;
             let authenticator = Authenticator::new(
                 requires_auth || authorization == Authorization::Always,
                 &users,
                 store.client.config().clone(),
-                &options,
             );
             let authorizer = AuthorizerWatch::new(authorization, has_authorizer);
             Ok(RegistryServer {
@@ -218,7 +207,7 @@ async fn open_with_retries(config: &RegistryServerConfig) -> Result<Opened, Regi
 }
 
 async fn open(config: &RegistryServerConfig) -> Result<Opened, RegistryStartError> {
-    let client = Client::connect_with(store_config(config.client.clone()), &config.options).await?;
+    let client = Client::connect(store_config(config.client.clone())).await?;
     let has_authorizer = check_authorizer(&client, config).await?;
     let name = &config.topic;
     let topic = match client.refresh_topic(name, false).await {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use klog::client::{CONNECT_PROPERTIES, ClientConfig, PROPERTIES};
+use klog::client::{ClientConfig, PROPERTIES};
 use klog::registry::RegistryProperty;
 
 use super::markdown::{check_generated, code, escape, heading, row};
@@ -11,10 +11,8 @@ use super::markdown::{check_generated, code, escape, heading, row};
 #[test]
 fn client_property_reference_is_up_to_date() {
     let client = PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
-    let connect =
-        CONNECT_PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
     let registry = RegistryProperty::all().map(|property| (property.key, property.expects));
-    let mut properties: Vec<_> = client.chain(connect).chain(registry).collect();
+    let mut properties: Vec<_> = client.chain(registry).collect();
     properties.sort();
 
     let mut table = heading("All properties", &["Property", "Values", "Default"]);
@@ -103,7 +101,6 @@ fn default_value(key: &str) -> Option<String> {
         "socket.keepalive.enable" => client.keeps_alive.to_string(),
         "ssl.endpoint.identification.algorithm" => "https".to_owned(),
         "transaction.timeout.ms" => ms(producer.transaction_timeout),
-        // `ConnectOptions` keeps these two private, so no test checks them.
         "address.map.sni" => "false".to_owned(),
         "sasl.command.timeout.ms" => "30000".to_owned(),
         _ => return None,

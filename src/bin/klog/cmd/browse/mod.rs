@@ -19,7 +19,7 @@ use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klog::client::{ClientConfig, Cluster, ConnectOptions, Isolation};
+use klog::client::{ClientConfig, Cluster, Isolation};
 use klog::console::browse::{Browser, BrowserConfig, FORMATS, Formats};
 use klog::types::TopicName;
 
@@ -114,7 +114,6 @@ fn run(args: BrowseArgs, ctx: &Context) -> anyhow::Result<()> {
         ("default.api.timeout.ms", api_timeout_ms.as_str()),
     ];
     let config = session::config_with(ctx, CommandProperties { defaults, required: &[] })?;
-    let options = config.options.clone();
     let session = Session::open_parallel(config)?;
     // These mistakes are reported before the screen opens, with their hints.
     let mut topic = None;
@@ -125,7 +124,7 @@ fn run(args: BrowseArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let mut config = session.client.config().clone();
     config.consumer.isolation = args.isolation.unwrap_or(config.consumer.isolation);
-    let connection = Connection { config, options, known: session.client.cluster() };
+    let connection = Connection { config, known: session.client.cluster() };
     let browser = connection.browser(ctx, args.registry.as_deref(), formats(&args.deserializer))?;
     let result = session.block_on(browse(&browser, topic, args.partition, out));
     // Do not wait for requests in flight.
@@ -147,7 +146,6 @@ fn needs_terminal(topic: Option<&str>, out: Output) -> Failure {
 /// How a [`Browser`] reaches the brokers.
 pub struct Connection {
     pub config: ClientConfig,
-    pub options: ConnectOptions,
     /// The metadata that the command has already fetched.
     pub known: Arc<Cluster>,
 }
@@ -167,7 +165,6 @@ impl Connection {
             ctx.out.hints.broker_flags() + &hints::format_flag("--registry", shown_url);
         let config = BrowserConfig {
             client: self.config,
-            options: self.options,
             registry,
             formats,
             program: super::cluster::current_exe()?,

@@ -102,7 +102,7 @@ fn parse_topic(text: &str) -> Result<TopicName, Failure> {
 
 fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let mut config = server_config(session::config(ctx)?);
+    let mut config = RegistryServerConfig::new(session::config(ctx)?.client);
     if let Some(topic) = args.topic {
         config.topic = topic;
     }
@@ -212,7 +212,7 @@ impl EmbeddedRegistry {
             return Ok(None);
         };
 
-        let mut config = server_config(client_config(ctx, broker)?);
+        let mut config = RegistryServerConfig::new(client_config(ctx, broker)?.client);
         config.requires_auth |= broker.requires_authentication();
         add_users(&mut config)?;
         config.authorization = authorization(args.registry_authorize, args.registry_no_authorize);
@@ -283,12 +283,6 @@ impl EmbeddedRegistry {
     }
 }
 
-fn server_config(session: SessionConfig) -> RegistryServerConfig {
-    let mut config = RegistryServerConfig::new(session.client);
-    config.options = session.options;
-    config
-}
-
 /// Returns the client that `-b` and `-X` describe. Without `-b`, it has no brokers yet and suits
 /// the first listener.
 fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<SessionConfig> {
@@ -296,7 +290,7 @@ fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Session
     let (brokers, origin) = explicit.unwrap_or(("localhost:0", "this node"));
     let terse = Context { out: Output { verbose: false, ..ctx.out }, ..ctx.clone() };
     let mut config = session::config_for_brokers(&terse, brokers, origin)?;
-    let SessionConfig { client, options, .. } = &mut config;
+    let client = &mut config.client;
     let security = &mut client.security;
     if explicit.is_none() {
         client.bootstrap_servers.clear();
@@ -308,7 +302,7 @@ fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Session
 
     let has_secret = !security.password.reveal().is_empty()
         || security.oauth.endpoint.is_some()
-        || options.supplies_credentials(security);
+        || security.has_external_credentials();
     if security.login && security.username.is_empty() && !has_secret {
         let missing = Failure::usage(
             "--registry-listen: the registry needs a user, because the listener requires SASL",

@@ -109,7 +109,6 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let properties = session::CommandProperties { defaults: SHORT_TIMEOUTS, required: &[] };
     let config = session::config_with(ctx, properties)?;
-    let options = config.options.clone();
     let session = Session::open_parallel(config)?;
     let live = !out.json && !args.once && screen::can_draw();
     // The live view can wait for a topic to appear. In a snapshot, a missing topic must not be
@@ -125,7 +124,7 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
     let result = if live {
         let mut config = session.client.config().clone();
         browse::lengthen_timeouts(&mut config);
-        let connection = browse::Connection { config, options, known: session.client.cluster() };
+        let connection = browse::Connection { config, known: session.client.cluster() };
         // A wrong registry setting matters only once a topic is opened.
         let browser = connection.browser(&ctx.quiet(), None, Formats::AUTO);
         session.block_on(watch(sampler, interval, browser, out))

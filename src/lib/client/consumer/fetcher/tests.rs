@@ -88,6 +88,7 @@ fn authentication_failure_is_reported_without_a_retry_timeout() {
         address: "h:1".to_owned(),
         user: "u".to_owned(),
         reason: "no".to_owned(),
+        cause: None,
     };
     fetcher.on_fetched(broker, fetches, Err(rejected));
     assert!(matches!(
@@ -404,6 +405,7 @@ fn follower_error_falls_back_to_the_leader() {
         address: "h:1".to_owned(),
         user: "u".to_owned(),
         reason: "no".to_owned(),
+        cause: None,
     };
     for result in [
         Ok(rejected(ErrorCode::OffsetOutOfRange)),

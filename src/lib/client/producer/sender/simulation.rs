@@ -157,6 +157,7 @@ impl World {
                 address: "h:1".to_owned(),
                 api: "Produce",
                 reason: String::new(),
+                cause: None,
             };
             self.sender.requests_in_flight -= 1;
             self.sender.on_response(Err(lost), vec![(self.tp.clone(), batch)]);

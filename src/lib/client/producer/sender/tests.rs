@@ -77,6 +77,7 @@ fn rejection_does_not_settle_an_earlier_lost_attempt() {
         address: "h:1".to_owned(),
         api: "Produce",
         reason: String::new(),
+        cause: None,
     };
     sender.on_response(Err(lost), batches);
     let batches = next_request(&mut sender);
@@ -100,6 +101,7 @@ fn new_leader_waits_for_batches_in_flight_to_the_old_one() {
         address: "h:1".to_owned(),
         api: "Produce",
         reason: String::new(),
+        cause: None,
     };
     sender.on_response(Err(lost), vec![(tp.clone(), first)]);
     sender.partitions.get_mut(&tp).expect("exists").backoff_until = None;
@@ -377,6 +379,7 @@ async fn long_wait_for_a_leader_is_reported_as_a_stall() {
     let rejected = ClientError::Connect {
         address: "127.0.0.1:1".to_owned(),
         source: std::io::ErrorKind::ConnectionRefused.into(),
+        cause: None,
     };
     sender.on_task_result(TaskResult::Connected(id(1), Err(rejected)));
     sender.dispatch(now + STALL_THRESHOLD).await;

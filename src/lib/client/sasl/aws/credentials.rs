@@ -15,7 +15,7 @@ use crate::access::Password;
 use crate::client::sasl::cache::Secret;
 use crate::client::sasl::command::{Invocation, SecretCommand};
 use crate::client::sasl::token::no_token;
-use crate::client::{AuthFailure, ClientError, ConnectOptions};
+use crate::client::{ClientError, CredentialFailure, CredentialSource};
 use crate::config::text;
 
 /// In a profile with one of these settings, the keys are not the identity to use.
@@ -51,8 +51,8 @@ pub struct AwsCredentials {
 
 impl AwsCredentials {
     /// The file is read each time, so that keys which another program rotates take effect.
-    pub async fn find(options: &ConnectOptions) -> Result<AwsCredentials, ClientError> {
-        let aws = &options.aws;
+    pub async fn find(source: &CredentialSource) -> Result<AwsCredentials, ClientError> {
+        let aws = &source.aws;
         if aws.role_arn.is_empty() {
             // As in AWS's library, a profile that is named in a property takes precedence over the
             // environment.
@@ -68,22 +68,18 @@ impl AwsCredentials {
                     "the environment".to_owned(),
                 ));
             }
-            if let Some(credentials) = AwsCredentials::from_file(options)? {
+            if let Some(credentials) = AwsCredentials::from_file(aws)? {
                 return Ok(credentials);
             }
         }
 
         let command = SecretCommand::new("aws", cli_arguments(aws), Arc::clone(&aws.cache));
-        let timeout = options.command_timeout();
-        let diagnostics = &options.diagnostics;
-        let output = command
-            .get(Invocation {
-                timeout,
-                parse: check_output,
-                failure: AuthFailure::AwsCredentials,
-                diagnostics,
-            })
-            .await?;
+        let invocation = Invocation {
+            timeout: source.command_timeout,
+            parse: check_output,
+            failure: CredentialFailure::Aws,
+        };
+        let output = command.get(invocation).await?;
         let (credentials, _) = parse_output(output.text.reveal())
             .expect("the output was checked before it was cached");
         Ok(AwsCredentials { output: Some(output), ..credentials })
@@ -105,9 +101,9 @@ impl AwsCredentials {
         }
     }
 
-    fn from_file(options: &ConnectOptions) -> Result<Option<AwsCredentials>, ClientError> {
-        let (mut keys, path) = read_profile(CREDENTIALS_FILE, options)?;
-        let (config, _) = read_profile(CONFIG_FILE, options)?;
+    fn from_file(aws: &AwsConfig) -> Result<Option<AwsCredentials>, ClientError> {
+        let (mut keys, path) = read_profile(CREDENTIALS_FILE, aws)?;
+        let (config, _) = read_profile(CONFIG_FILE, aws)?;
         if DELEGATING_SETTINGS
             .iter()
             .any(|name| keys.contains_key(*name) || config.contains_key(*name))
@@ -115,15 +111,15 @@ impl AwsCredentials {
             return Ok(None);
         }
         let pair = keys.remove("aws_access_key_id").zip(keys.remove("aws_secret_access_key"));
-        let source = format!("the profile '{}' in {path}", profile_name(options));
+        let source = format!("the profile '{}' in {path}", profile_name(aws));
         Ok(pair.map(|(id, secret)| {
             AwsCredentials::new(id, secret, keys.remove("aws_session_token"), source)
         }))
     }
 }
 
-fn profile_name(options: &ConnectOptions) -> String {
-    let named = Some(options.aws.profile.clone()).filter(|name| !name.is_empty());
+fn profile_name(aws: &AwsConfig) -> String {
+    let named = Some(aws.profile.clone()).filter(|name| !name.is_empty());
     named.or_else(|| variable("AWS_PROFILE")).unwrap_or_else(|| "default".to_owned())
 }
 
@@ -131,18 +127,15 @@ fn profile_name(options: &ConnectOptions) -> String {
 /// settings.
 pub fn read_profile(
     file: SharedFile,
-    options: &ConnectOptions,
+    aws: &AwsConfig,
 ) -> Result<(BTreeMap<String, String>, String), ClientError> {
     let path = variable(file.variable)
         .or_else(|| Some(format!("{}/.aws/{}", variable("HOME")?, file.name)))
         .unwrap_or_default();
     match text::read(&path) {
-        Ok(text) => Ok((profile_settings(&text, &profile_name(options)), path)),
+        Ok(text) => Ok((profile_settings(&text, &profile_name(aws)), path)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((BTreeMap::new(), path)),
-        Err(error) => {
-            options.diagnostics.record_auth(&path, Some(AuthFailure::AwsCredentials));
-            Err(no_token(&path, error))
-        }
+        Err(error) => Err(no_token(&path, error).caused_by(CredentialFailure::Aws)),
     }
 }
 

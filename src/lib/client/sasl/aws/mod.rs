@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 
 pub use self::credentials::AwsCredentials;
 use super::cache::SecretCache;
-use crate::client::{ClientError, ConnectOptions};
+use crate::client::{ClientError, CredentialSource};
 use crate::types::{split_host_port, with_brackets};
 
 /// The name of the SASL mechanism.
@@ -23,7 +23,7 @@ const PAYLOAD_VERSION: &str = "2020_10_22";
 const USER_AGENT: &str = concat!("klog/", env!("CARGO_PKG_VERSION"));
 
 /// The `sasl.aws.*` properties. Each is empty if it is not set.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct AwsConfig {
     pub profile: String,
     pub region: String,
@@ -59,10 +59,10 @@ impl AwsConfig {
 
 impl IamSigner {
     /// Finds the region and the credentials for the broker at `address` (`host:port`).
-    pub async fn new(address: &str, options: &ConnectOptions) -> Result<IamSigner, ClientError> {
+    pub async fn new(address: &str, source: &CredentialSource) -> Result<IamSigner, ClientError> {
         let host = with_brackets(split_host_port(address).map_or(address, |(host, _)| host));
-        let (region, region_source) = region::find(&host, options)?;
-        let credentials = AwsCredentials::find(options).await?;
+        let (region, region_source) = region::find(&host, &source.aws)?;
+        let credentials = AwsCredentials::find(source).await?;
         Ok(IamSigner { credentials, host, region, region_source })
     }
 

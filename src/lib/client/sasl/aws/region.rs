@@ -1,8 +1,8 @@
 //! Finds the AWS region for which a request to a broker is signed.
 
 use super::credentials::{CONFIG_FILE, read_profile};
-use super::variable;
-use crate::client::{ClientError, ConnectOptions};
+use super::{AwsConfig, variable};
+use crate::client::ClientError;
 
 const NO_REGION: &str =
     "the broker's host name does not contain an AWS region: set sasl.aws.region or AWS_REGION";
@@ -22,12 +22,12 @@ const DIRECTIONS: [&str; 9] = [
 ];
 
 /// Returns the region, and the name of its source for errors.
-pub fn find(host: &str, options: &ConnectOptions) -> Result<(String, &'static str), ClientError> {
+pub fn find(host: &str, aws: &AwsConfig) -> Result<(String, &'static str), ClientError> {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     let in_host = host.rsplit('.').find_map(region_in);
     let is_aws_host = AWS_DOMAINS.iter().any(|domain| host.ends_with(domain));
     let regions = [
-        (Some(options.aws.region.clone()).filter(|region| !region.is_empty()), "sasl.aws.region"),
+        (Some(aws.region.clone()).filter(|region| !region.is_empty()), "sasl.aws.region"),
         (if is_aws_host { in_host.clone() } else { None }, "the host name"),
         (variable("AWS_REGION"), "AWS_REGION"),
         (in_host, "the host name"),
@@ -36,7 +36,7 @@ pub fn find(host: &str, options: &ConnectOptions) -> Result<(String, &'static st
     if let Some(found) = regions.into_iter().find_map(|(region, source)| Some((region?, source))) {
         return Ok(found);
     }
-    let (mut settings, _) = read_profile(CONFIG_FILE, options)?;
+    let (mut settings, _) = read_profile(CONFIG_FILE, aws)?;
     let region = settings.remove("region").ok_or(ClientError::Usage(NO_REGION))?;
     Ok((region, "the AWS config file"))
 }

@@ -11,9 +11,7 @@ use futures_util::future::BoxFuture;
 
 pub use super::formats::{FORMATS, Formats};
 pub use super::query::Search;
-use crate::client::{
-    Client, ClientConfig, ClientError, Cluster, ConnectOptions, Isolation, Topics,
-};
+use crate::client::{Client, ClientConfig, ClientError, Cluster, Isolation, Topics};
 use crate::console::command::CommandLine;
 use crate::console::error::PageError;
 use crate::registry::RegistryClient;
@@ -26,7 +24,6 @@ pub use record::{Fragment, Payload, Record, Syntax};
 /// What a [`Browser`] connects to, and how it decodes records.
 pub struct BrowserConfig {
     pub client: ClientConfig,
-    pub options: ConnectOptions,
     pub registry: Option<RegistryClient>,
     pub formats: Formats,
     /// The klog binary, which runs jq workers.
@@ -67,7 +64,8 @@ impl Browser {
     /// Creates a browser without connecting. It also bootstraps from the brokers in `known`,
     /// because the configured ones may stop.
     pub fn new(mut config: BrowserConfig, known: &Cluster) -> Browser {
-        let addresses = known.brokers.values().map(|broker| config.options.address_of(broker));
+        let route = &config.client.route;
+        let addresses = known.brokers.values().map(|broker| route.address_of(broker));
         config.client.bootstrap_servers.extend(addresses.map(str::to_owned));
         super::configure_client(&mut config.client);
         Browser { config: Arc::new(config) }
@@ -122,8 +120,7 @@ impl Browser {
     }
 
     fn connect(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
-        let config = Arc::clone(&self.config);
-        Box::pin(async move { Client::connect_with(config.client.clone(), &config.options).await })
+        Box::pin(Client::connect(self.config.client.clone()))
     }
 }
 
