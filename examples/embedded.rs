@@ -3,14 +3,13 @@
 //!     cargo run --example embedded
 
 use std::error::Error;
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use klog::broker::{Server, ServerConfig};
 use klog::client::{
     Client, ClientConfig, Consumer, Event, NewRecord, NewTopic, Position, Producer,
 };
-use klog::types::{PartitionIndex, TopicName, TopicPartition};
+use klog::types::{TopicName, TopicPartition};
 
 /// Starts a broker, produces three records and consumes them.
 #[tokio::main]
@@ -47,19 +46,17 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
     producer.close().await?;
 
     let mut consumer = Consumer::new(&client);
-    let partition =
-        TopicPartition { topic, partition: PartitionIndex::new(0).ok_or("no such partition")? };
-    consumer.assign(&[(partition, Position::Earliest)]).await?;
+    consumer.assign(&[(TopicPartition::new(topic, 0), Position::Earliest)]).await?;
     let mut words = Vec::new();
     while words.len() < 3 {
         match consumer.poll(Duration::from_secs(10)).await? {
             Some(Event::Records(fetched)) => {
-                let _: ControlFlow<()> = fetched.for_each(|record| {
-                    words.push(
-                        String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned(),
-                    );
-                    ControlFlow::Continue(())
-                })?;
+                for batch in fetched.batches() {
+                    for record in batch?.records() {
+                        let value = record?.value.unwrap_or_default();
+                        words.push(String::from_utf8_lossy(value).into_owned());
+                    }
+                }
             }
             Some(Event::Failed { error, .. }) => return Err(error.into()),
             Some(_) => {}

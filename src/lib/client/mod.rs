@@ -43,7 +43,6 @@
 //! The consumer never commits on its own. Commit after processing to get at-least-once delivery.
 //!
 //! ```no_run
-//! use std::ops::ControlFlow;
 //! use std::time::Duration;
 //!
 //! use klog::client::{Client, ClientConfig, CommittedOffset, Consumer, Event};
@@ -59,10 +58,12 @@
 //! while let Some(event) = consumer.poll(Duration::from_secs(60)).await? {
 //!     match event {
 //!         Event::Records(fetched) => {
-//!             let _: ControlFlow<()> = fetched.for_each(|record| {
-//!                 println!("{}", String::from_utf8_lossy(record.value.unwrap_or_default()));
-//!                 ControlFlow::Continue(())
-//!             })?;
+//!             for batch in fetched.batches() {
+//!                 for record in batch?.records() {
+//!                     let value = record?.value.unwrap_or_default();
+//!                     println!("{}", String::from_utf8_lossy(value));
+//!                 }
+//!             }
 //!             let offset = CommittedOffset::at(fetched.next_offset());
 //!             consumer.commit(&[(fetched.tp().clone(), offset)]).await?;
 //!         }

@@ -199,6 +199,20 @@ impl fmt::Display for TopicName {
     }
 }
 
+/// Lets a program name a broker with a literal. Every `u16` is a valid id.
+impl From<u16> for BrokerId {
+    fn from(number: u16) -> BrokerId {
+        BrokerId(number.into())
+    }
+}
+
+/// Lets a program name a partition with a literal. Every `u16` is a valid index.
+impl From<u16> for PartitionIndex {
+    fn from(number: u16) -> PartitionIndex {
+        PartitionIndex(number.into())
+    }
+}
+
 /// A partition of a topic. It is displayed as `topic-partition`, which is also the name of its
 /// directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -210,6 +224,11 @@ pub struct TopicPartition {
 }
 
 impl TopicPartition {
+    /// Names a partition by a [`PartitionIndex`] or by a literal such as `0`.
+    pub fn new(topic: TopicName, partition: impl Into<PartitionIndex>) -> TopicPartition {
+        TopicPartition { topic, partition: partition.into() }
+    }
+
     /// Parses `topic-partition`. Returns `None` for any other text.
     pub fn parse(text: &str) -> Option<TopicPartition> {
         let (topic, partition) = text.rsplit_once('-')?;
@@ -228,6 +247,13 @@ impl fmt::Display for TopicPartition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_literal_names_a_partition_or_a_broker() {
+        let topic = TopicName::new("t").expect("is valid");
+        assert_eq!(Some(TopicPartition::new(topic, 7)), TopicPartition::parse("t-7"));
+        assert_eq!(Some(BrokerId::from(2)), BrokerId::new(2));
+    }
 
     #[test]
     fn topic_names() {

@@ -9,7 +9,7 @@ use super::{assert_none, sources};
 /// A tuple of variables or fields.
 const NAMES: &str = r"\((?:\s*(?:mut )?\*?[\w.]+\s*,)+\s*(?:(?:mut )?\*?[\w.]+\s*)?\)";
 /// The usual names of a `Fetched`, `FetchedBatch` or `ShareRecords`. Their `for_each` is a public
-/// visitor of borrowed records, which a `for` loop cannot replace.
+/// visitor of borrowed records, not an iterator's.
 const VISITED: [&str; 4] = ["fetched", "batch", "batch?", "records"];
 
 /// Each form, and what to write instead.

@@ -171,6 +171,23 @@ impl Fetched {
 
     /// Iterates over the batches, skipping those with no record to deliver. A batch that cannot be
     /// decompressed yields [`ClientError::CorruptRecords`].
+    ///
+    /// Records borrow from their batch, so none is copied and only one batch at a time is
+    /// decompressed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # fn print(fetched: klog::client::Fetched) -> Result<(), klog::client::ClientError> {
+    /// for batch in fetched.batches() {
+    ///     for record in batch?.records() {
+    ///         let record = record?;
+    ///         println!("{}: {:?}", record.offset, record.value);
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     pub fn batches(&self) -> impl Iterator<Item = Result<FetchedBatch<'_>, ClientError>> {
         self.stored_batches().map(|batch| batch?.decompress())
     }
@@ -269,7 +286,6 @@ impl FetchedBatch<'_> {
     }
 
     /// Iterates over the records. A malformed one ends the iteration with an error.
-    #[doc(hidden)]
     pub fn records(&self) -> impl Iterator<Item = Result<ConsumerRecord<'_>, ClientError>> {
         self.unpacked.records().filter_map(|record| {
             record
@@ -446,6 +462,16 @@ mod tests {
         let expected: Vec<(i64, String)> =
             expected.iter().map(|(offset, value)| (*offset, (*value).to_owned())).collect();
         assert_eq!(visited, expected);
+
+        let mut iterated = Vec::new();
+        for batch in fetched.batches() {
+            for record in batch.expect("decompresses").records() {
+                let record = record.expect("is valid");
+                let value = String::from_utf8_lossy(record.value.unwrap_or_default());
+                iterated.push((record.offset.get(), value.into_owned()));
+            }
+        }
+        assert_eq!(iterated, expected);
     }
 
     #[test]

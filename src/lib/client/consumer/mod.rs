@@ -128,7 +128,6 @@ pub enum Event {
 /// # Examples
 ///
 /// ```
-/// use std::ops::ControlFlow;
 /// use std::time::Duration;
 ///
 /// # use klog::broker::{Server, ServerConfig};
@@ -167,11 +166,12 @@ pub enum Event {
 /// while values.is_empty() {
 ///     match consumer.poll(Duration::from_secs(60)).await?.ok_or("timed out")? {
 ///         Event::Records(fetched) => {
-///             let _: ControlFlow<()> = fetched.for_each(|record| {
-///                 let value = record.value.unwrap_or_default();
-///                 values.push(String::from_utf8_lossy(value).into_owned());
-///                 ControlFlow::Continue(())
-///             })?;
+///             for batch in fetched.batches() {
+///                 for record in batch?.records() {
+///                     let value = record?.value.unwrap_or_default();
+///                     values.push(String::from_utf8_lossy(value).into_owned());
+///                 }
+///             }
 ///             let offset = CommittedOffset::at(fetched.next_offset());
 ///             consumer.commit(&[(fetched.tp().clone(), offset)]).await?;
 ///         }
