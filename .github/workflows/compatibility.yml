@@ -8,17 +8,6 @@ permissions:
   contents: read
 
 jobs:
-  api:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          fetch-depth: 0
-      - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - run: .ci/api
-
   install:
     strategy:
       matrix:

@@ -5,3 +5,4 @@ mod examples;
 #[cfg(target_os = "linux")]
 mod packaging;
 mod pages;
+mod released;
