@@ -95,14 +95,15 @@ mod example_2 {
     }
 }
 
-// src/lib/broker/config/mod.rs
+// src/lib/broker/config/mod.rs, after the upgrade step of 0.2.0
 mod example_3 {
     fn example() -> Result<(), impl std::fmt::Debug> {
-        use klog::broker::{Advertised, ServerConfig};
+        use klog::broker::ServerConfig;
+        use klog::types::HostPort;
 
         let mut config = ServerConfig {
             listen: "0.0.0.0:9092".into(),
-            advertise: Some(Advertised { host: "broker.example.com".into(), port: 9092 }),
+            advertise: Some(HostPort { host: "broker.example.com".into(), port: 9092 }),
             data: "/var/lib/klog".into(),
             ..ServerConfig::default()
         };
@@ -136,7 +137,7 @@ mod example_4 {
     }
 }
 
-// src/lib/client/admin/mod.rs
+// src/lib/client/admin/mod.rs, after the upgrade step of 0.2.0
 mod example_5 {
     use klog::broker::{Server, ServerConfig};
     use klog::client::{Client, ClientConfig, NewTopic};
@@ -160,7 +161,7 @@ mod example_5 {
         for (_name, result) in admin.create_topics(&[new_topic], false).await? {
             result?;
         }
-        let topic = client.topic_made(&TopicName::new("orders")?, 3).await?;
+        let topic = client.wait_for_topic(&TopicName::new("orders")?, 3).await?;
         assert_eq!(topic.partitions.len(), 3);
 
         let configs = admin.topic_configs("orders").await?;
@@ -172,7 +173,7 @@ mod example_5 {
     }
 }
 
-// src/lib/client/consumer/mod.rs
+// src/lib/client/consumer/mod.rs, after the upgrade step of 0.2.0
 mod example_6 {
     use std::ops::ControlFlow;
     use std::time::Duration;
@@ -199,7 +200,7 @@ mod example_6 {
             ..Default::default()
         };
         client.admin().create_topics(&[new_topic], false).await?.remove(0).1?;
-        client.topic_made(&TopicName::new("orders")?, 1).await?;
+        client.wait_for_topic(&TopicName::new("orders")?, 1).await?;
         let producer = klog::client::Producer::new(&client, |_| {});
         let mut writer = producer.topic(&TopicName::new("orders")?).await?;
         writer
@@ -291,7 +292,7 @@ mod example_8 {
     }
 }
 
-// src/lib/client/producer/mod.rs
+// src/lib/client/producer/mod.rs, after the upgrade step of 0.2.0
 mod example_9 {
     use klog::broker::{Server, ServerConfig};
     use klog::client::{Client, ClientConfig, NewRecord, Producer};
@@ -313,7 +314,7 @@ mod example_9 {
             ..Default::default()
         };
         client.admin().create_topics(&[new_topic], false).await?.remove(0).1?;
-        client.topic_made(&TopicName::new("orders")?, 1).await?;
+        client.wait_for_topic(&TopicName::new("orders")?, 1).await?;
         let producer = Producer::new(&client, |report| {
             if let Err(error) = report.outcome() {
                 eprintln!("{} records failed: {error}", report.records_count());
