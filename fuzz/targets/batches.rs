@@ -6,7 +6,7 @@ use klog::wire::records::split_batches;
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for batch in split_batches(bytes).flatten() {
         batch.check_crc().ok();
-        let Ok(unpacked) = batch.unpack(1 << 22) else { continue };
+        let Ok(unpacked) = batch.decompress(1 << 22) else { continue };
         for record in unpacked.records().flatten() {
             record.headers.for_each(drop);
         }

@@ -72,7 +72,7 @@ impl QuotaEntity {
         }
         let has_client = entity.user.is_some() || entity.client_id.is_some();
         if !has_client && entity.ip.is_none() {
-            return Err(QuotaError::Nobody);
+            return Err(QuotaError::EmptyEntity);
         }
         if has_client && entity.ip.is_some() {
             return Err(QuotaError::AddressAndClient);
@@ -204,7 +204,7 @@ impl Quota {
 pub enum QuotaError {
     /// The entity has no components.
     #[error("Invalid empty client quota entity: expected a user, a client-id, both, or an ip.")]
-    Nobody,
+    EmptyEntity,
     /// The entity type is unknown.
     #[error("Unhandled client quota entity type: {kind}; expected user, client-id or ip.")]
     UnknownKind {

@@ -183,7 +183,7 @@ mod tests {
             let Ok(LoginStep::Challenge(login, challenge)) = step else {
                 panic!("it is asked for its proof")
             };
-            let (proof, _) = client.answer(&challenge).expect("is answered");
+            let (proof, _) = client.respond(&challenge).expect("is answered");
             assert_eq!(
                 login.step(proof.as_bytes(), "", |_, _| current_password.map(credential)).is_ok(),
                 is_proven,

@@ -188,7 +188,7 @@ pub enum ScramError {
     Server,
     /// The server sent this error.
     #[error("the server rejected the authentication: {0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// Iterates over the `name=value` attributes of a message.
@@ -246,10 +246,10 @@ impl ClientExchange {
 
     /// Processes the server-first message. Returns the client-final message and the signature that
     /// the server must send.
-    pub fn answer(self, server_first: &str) -> Result<(String, ServerProof), ScramError> {
+    pub fn respond(self, server_first: &str) -> Result<(String, ServerProof), ScramError> {
         reject_reserved(server_first)?;
         if let Some(reason) = attribute(server_first, "e") {
-            return Err(ScramError::Refused(reason.to_owned()));
+            return Err(ScramError::Rejected(reason.to_owned()));
         }
 
         let malformed = || ScramError::Malformed("server's first message");
@@ -292,7 +292,7 @@ impl ServerProof {
     pub fn check(&self, server_last: &str) -> Result<(), ScramError> {
         reject_reserved(server_last)?;
         if let Some(reason) = attribute(server_last, "e") {
-            return Err(ScramError::Refused(reason.to_owned()));
+            return Err(ScramError::Rejected(reason.to_owned()));
         }
         let given =
             attribute(server_last, "v").and_then(|signature| STANDARD.decode(signature).ok());
@@ -446,7 +446,7 @@ mod tests {
             server_first,
             "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
         );
-        let (last, proof) = client.answer(&server_first).expect("an answer");
+        let (last, proof) = client.respond(&server_first).expect("an answer");
         assert_eq!(
             last,
             "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
@@ -457,7 +457,7 @@ mod tests {
         assert_eq!(proof.check("v=AAAA"), Err(ScramError::Server));
         assert_eq!(
             proof.check("e=other-error"),
-            Err(ScramError::Refused("other-error".to_owned()))
+            Err(ScramError::Rejected("other-error".to_owned()))
         );
     }
 
@@ -480,7 +480,7 @@ mod tests {
             credential(mechanism, "right", b"salt"),
             "def",
         );
-        let (last, proof) = client.answer(&server_first)?;
+        let (last, proof) = client.respond(&server_first)?;
         proof.check(&server.finish(&last)?)
     }
 
@@ -518,11 +518,11 @@ mod tests {
         let known = credential(Mechanism::Sha256, "p", b"salt");
         let server = || ServerExchange::begin(Mechanism::Sha256, &first, known.clone(), "def");
         let server_first = server().1;
-        let (client_last, proof) = client().0.answer(&server_first).expect("a valid message");
+        let (client_last, proof) = client().0.respond(&server_first).expect("a valid message");
         let server_last = server().0.finish(&client_last).expect("the right password");
 
         check_positions(&client_first, |message| ClientFirst::read(message).map(drop));
-        check_positions(&server_first, |message| client().0.answer(message).map(drop));
+        check_positions(&server_first, |message| client().0.respond(message).map(drop));
         check_positions(&client_last, |message| server().0.finish(message).map(drop));
         check_positions(&server_last, |message| proof.check(message));
     }
@@ -550,7 +550,7 @@ mod tests {
         let respond = |text: &str| {
             ClientExchange::begin(Mechanism::Sha256, "u", "p", "abc", "")
                 .0
-                .answer(text)
+                .respond(text)
                 .map(|(last, _)| last)
         };
         assert_eq!(respond("r=xyz1,s=AAAA,i=4096"), Err(ScramError::Nonce));

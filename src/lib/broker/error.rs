@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::broker::config::listeners::ListenerError;
 use crate::config::ConfigError;
 use crate::controller::TooLarge;
-use crate::log::{FolderError, LogError};
+use crate::log::{DataDirError, LogError};
 use crate::raft::RaftError;
 use crate::types::files::OLD_METADATA;
 use crate::types::{BrokerId, Uuid};
@@ -33,7 +33,7 @@ pub enum StartError {
     },
     /// The data directory cannot be used.
     #[error("cannot use the data directory: {0}")]
-    Folder(#[from] FolderError),
+    DataDir(#[from] DataDirError),
     /// A partition cannot be opened.
     #[error("cannot use the data directory: {0}")]
     Partitions(#[from] PartitionsError),
@@ -46,11 +46,11 @@ pub enum StartError {
     /// The files of the metadata log are damaged or inconsistent with each other.
     #[error(
         "cannot use the data directory: in {}, {error}: {}",
-        folder.display(), if *has_others { LEARN_METADATA } else { RESTORE_METADATA }
+        dir.display(), if *has_others { LEARN_METADATA } else { RESTORE_METADATA }
     )]
     DamagedQuorum {
         /// The quorum directory.
-        folder: PathBuf,
+        dir: PathBuf,
         /// The underlying error.
         error: RaftError,
         /// Whether other voters have a copy of the metadata.
@@ -58,7 +58,7 @@ pub enum StartError {
     },
     /// The broker epoch file cannot be written.
     #[error("cannot use the data directory: {}: {error}", path.display())]
-    Note {
+    EpochFile {
         /// The file.
         path: PathBuf,
         /// The underlying error.
@@ -79,7 +79,7 @@ pub enum StartError {
          create a super user with 'klog serve --first-user NAME', or declare PLAIN users in \
          listener.name.NAME.plain.sasl.jaas.config"
     )]
-    NobodyCanLogIn,
+    NoCredentials,
     /// The broker configs are invalid.
     #[error(transparent)]
     Settings(#[from] ConfigError),
@@ -113,7 +113,7 @@ pub enum StartError {
          would be denied: add --set super.users=User:NAME (unauthenticated clients are \
          User:ANONYMOUS) or, with sasl.enabled.mechanisms, --first-user NAME"
     )]
-    NobodyMay,
+    NoSuperUser,
     /// The node failed while starting.
     #[error("{0}")]
     Failed(String),
@@ -127,7 +127,7 @@ pub const KAFKAS_LOG: &str = "__cluster_metadata-0";
 pub enum MetadataError {
     /// The data directory is not usable.
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    DataDir(#[from] DataDirError),
     /// The directory belongs to another node.
     #[error("{} belongs to node {found}, not to node {own}: start with --node-id {found}, or use \
          another directory (--data)", path.display())]
@@ -216,7 +216,7 @@ pub enum MetadataError {
 pub enum PartitionsError {
     /// An operation on the data directory failed.
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    DataDir(#[from] DataDirError),
     /// An operation on a partition's log failed.
     #[error(transparent)]
     Log(#[from] LogError),

@@ -19,11 +19,11 @@ use crate::wire::error::ErrorCode;
 const GONE: ErrorCode = ErrorCode::NotLeaderOrFollower;
 
 /// Maps the controller's rejection of a command.
-pub fn refusal(rejection: &ControllerError) -> ErrorCode {
+pub fn controller_rejection(rejection: &ControllerError) -> ErrorCode {
     match rejection {
         ControllerError::BadName(_)
         | ControllerError::Collision { .. }
-        | ControllerError::SameFolders { .. } => ErrorCode::InvalidTopicException,
+        | ControllerError::SameDirectories { .. } => ErrorCode::InvalidTopicException,
         ControllerError::Exists { .. } => ErrorCode::TopicAlreadyExists,
         ControllerError::UnknownTopic { .. } | ControllerError::UnknownPartition { .. } => {
             ErrorCode::UnknownTopicOrPartition
@@ -39,7 +39,7 @@ pub fn refusal(rejection: &ControllerError) -> ErrorCode {
         | ControllerError::TooFewNodes { .. }
         | ControllerError::ReplicationChanges { .. } => ErrorCode::InvalidReplicationFactor,
         ControllerError::BadAssignment { .. }
-        | ControllerError::NobodyActive { .. }
+        | ControllerError::NoActiveReplica { .. }
         | ControllerError::ReassignmentUnclean { .. }
         | ControllerError::HasReplicas { .. } => ErrorCode::InvalidReplicaAssignment,
         ControllerError::DuplicateRegistration { .. } => ErrorCode::DuplicateBrokerRegistration,
@@ -67,7 +67,7 @@ pub fn refusal(rejection: &ControllerError) -> ErrorCode {
         | ControllerError::UnknownBroker { .. } => ErrorCode::InvalidRequest,
         ControllerError::ElectionNotNeeded => ErrorCode::ElectionNotNeeded,
         ControllerError::PreferredNotAvailable => ErrorCode::PreferredLeaderNotAvailable,
-        ControllerError::NobodyCanLead => ErrorCode::EligibleLeadersNotAvailable,
+        ControllerError::NoEligibleLeader => ErrorCode::EligibleLeadersNotAvailable,
         ControllerError::DeletionDisabled => ErrorCode::TopicDeletionDisabled,
     }
 }
@@ -147,7 +147,7 @@ pub fn replica_rejection(rejection: &replica::ReplicaError) -> ErrorCode {
         replica::ReplicaError::Fenced { .. } => ErrorCode::FencedLeaderEpoch,
         replica::ReplicaError::UnknownEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
         replica::ReplicaError::TooFewInSync { .. } => ErrorCode::NotEnoughReplicas,
-        replica::ReplicaError::MarkBehind { .. } => ErrorCode::OffsetNotAvailable,
+        replica::ReplicaError::HighWatermarkBehind { .. } => ErrorCode::OffsetNotAvailable,
     }
 }
 
@@ -173,7 +173,7 @@ pub fn append(error: &AppendError) -> ErrorCode {
 /// Maps a failed write to a partition.
 pub fn write(error: &WriteError) -> ErrorCode {
     match error {
-        WriteError::Refused(error) => replica_rejection(error),
+        WriteError::Rejected(error) => replica_rejection(error),
         WriteError::Append(error) => append(error),
         WriteError::Gone => GONE,
     }
@@ -202,7 +202,7 @@ pub fn log_read(error: &ReadError) -> ErrorCode {
 /// Maps a failed read from a partition.
 pub fn read(error: &PartitionReadError) -> ErrorCode {
     match error {
-        PartitionReadError::Refused(error) => replica_rejection(error),
+        PartitionReadError::Rejected(error) => replica_rejection(error),
         PartitionReadError::Read(error) => log_read(error),
         PartitionReadError::EpochUnknown { .. } => ErrorCode::OffsetOutOfRange,
         PartitionReadError::Gone => GONE,
@@ -212,7 +212,7 @@ pub fn read(error: &PartitionReadError) -> ErrorCode {
 /// Maps a DeleteRecords error.
 pub fn delete_records(error: &DeleteRecordsError) -> ErrorCode {
     match error {
-        DeleteRecordsError::Refused(error) => replica_rejection(error),
+        DeleteRecordsError::Rejected(error) => replica_rejection(error),
         DeleteRecordsError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         DeleteRecordsError::Log(_) => ErrorCode::KafkaStorageError,
         DeleteRecordsError::Gone => GONE,
@@ -266,10 +266,10 @@ pub fn group(error: GroupError) -> ErrorCode {
         GroupError::GroupFull => ErrorCode::GroupMaxSizeReached,
         GroupError::NonEmptyGroup => ErrorCode::NonEmptyGroup,
         GroupError::GroupNotFound => ErrorCode::GroupIdNotFound,
-        GroupError::BadBeat(_) => ErrorCode::InvalidRequest,
+        GroupError::InvalidHeartbeat(_) => ErrorCode::InvalidRequest,
         GroupError::FencedEpoch => ErrorCode::FencedMemberEpoch,
         GroupError::StaleEpoch => ErrorCode::StaleMemberEpoch,
-        GroupError::EpochsNotSpoken => ErrorCode::UnsupportedVersion,
+        GroupError::MemberEpochUnsupported => ErrorCode::UnsupportedVersion,
         GroupError::UnreleasedInstance => ErrorCode::UnreleasedInstanceId,
         GroupError::UnsupportedAssignor => ErrorCode::UnsupportedAssignor,
         GroupError::InvalidPattern => ErrorCode::InvalidRegularExpression,

@@ -131,9 +131,9 @@ pub enum ClientError {
         topic: TopicName,
     },
     /// The topic was deleted and recreated before the partition was read to its end. For callers
-    /// that treat [`Event::Remade`](super::Event::Remade) as an error.
+    /// that treat [`Event::TopicRecreated`](super::Event::TopicRecreated) as an error.
     #[error("{tp} was not read to its end: the topic was deleted and recreated")]
-    Remade {
+    TopicRecreated {
         /// The partition.
         tp: TopicPartition,
     },
@@ -451,7 +451,7 @@ impl ClientError {
                     partitions_count: *partitions_count,
                 }
             }
-            ClientError::Remade { tp } => ClientError::Remade { tp: tp.clone() },
+            ClientError::TopicRecreated { tp } => ClientError::TopicRecreated { tp: tp.clone() },
             ClientError::NoLeader { tp } => ClientError::NoLeader { tp: tp.clone() },
             ClientError::OffsetOutOfRange { tp, offset } => {
                 ClientError::OffsetOutOfRange { tp: tp.clone(), offset: *offset }

@@ -276,7 +276,7 @@ mod tests {
         let states = |topic: &str, bytes: &[u8]| {
             let mut seen = Vec::new();
             for batch in crate::wire::records::split_batches(bytes) {
-                let decompressed = batch.expect("a batch").unpack(1 << 20).expect("unpacks");
+                let decompressed = batch.expect("a batch").decompress(1 << 20).expect("unpacks");
                 for record in decompressed.records() {
                     let record = record.expect("a record");
                     let decoded = InternalRecord::decode(topic, false, record.key, record.value)

@@ -77,18 +77,18 @@ pub enum ClusterError {
         within: Duration,
     },
     /// The request conflicts with the existing cluster.
-    #[error("cluster '{name}' already exists with {has}; requested: {asked}")]
+    #[error("cluster '{name}' already exists with {has}; requested: {requested}")]
     Different {
         /// The cluster's name.
         name: String,
         /// A description of the existing cluster.
         has: String,
         /// A description of the request.
-        asked: String,
+        requested: String,
     },
     /// A port cannot change while any node is running.
     #[error(
-        "cannot change the port of node {id} from {has} to {asked} while cluster '{name}' is \
+        "cannot change the port of node {id} from {has} to {requested} while cluster '{name}' is \
          running"
     )]
     PortKept {
@@ -99,7 +99,7 @@ pub enum ClusterError {
         /// The current port.
         has: u16,
         /// The requested port.
-        asked: u16,
+        requested: u16,
     },
     /// An I/O operation failed.
     #[error("{}: {source}", path.display())]
@@ -111,7 +111,7 @@ pub enum ClusterError {
     },
     /// Nodes were stopped or killed as requested, but the state file could not be updated.
     #[error("the operation succeeded, but the cluster state could not be saved: {why}")]
-    NotNoted {
+    StateNotSaved {
         /// The error from writing the file.
         why: Box<ClusterError>,
     },
@@ -167,10 +167,10 @@ pub enum ClusterError {
         data: PathBuf,
     },
     /// The directory for the nodes' data belongs to another cluster.
-    #[error("the data in {} belongs to cluster '{name}'", folder.display())]
+    #[error("the data in {} belongs to cluster '{name}'", dir.display())]
     DataOfOther {
         /// The parent of the data directories.
-        folder: PathBuf,
+        dir: PathBuf,
         /// The other cluster's name.
         name: String,
     },
@@ -186,22 +186,22 @@ pub enum ClusterError {
     },
     /// A node exited before it was ready.
     #[error(
-        "node {id} died during startup{}; last log lines:\n{last_words}",
-        how.as_ref().map(|how| format!(" ({how})")).unwrap_or_default()
+        "node {id} died during startup{}; last log lines:\n{log_tail}",
+        exit_status.as_ref().map(|exit_status| format!(" ({exit_status})")).unwrap_or_default()
     )]
     Died {
         /// The node.
         id: BrokerId,
         /// The exit code or signal, if known.
-        how: Option<String>,
+        exit_status: Option<String>,
         /// The last warnings and errors in its log.
-        last_words: String,
+        log_tail: String,
     },
     /// The nodes are running, but did not acknowledge a record in time.
     #[error(
         "no record was acknowledged by {} within {within:?}: {reason}{}",
         describe_node(*id),
-        log_suffix(last_words)
+        log_suffix(log_tail)
     )]
     NotReady {
         /// The node that failed the check, or `None` if no single node did.
@@ -211,7 +211,7 @@ pub enum ClusterError {
         /// The error of the last attempt.
         reason: String,
         /// The last warnings and errors in the node's log.
-        last_words: String,
+        log_tail: String,
     },
     /// The requested topics could not be created.
     #[error("{reason}")]
@@ -280,7 +280,7 @@ pub enum ClusterError {
     },
     /// The operation needs a node that a network fault has isolated.
     #[error("this operation needs node {id}, which is isolated from other nodes")]
-    CutOff {
+    Isolated {
         /// The node.
         id: BrokerId,
     },
@@ -324,7 +324,7 @@ pub enum ClusterError {
     },
     /// The node was not removed from the metadata quorum in time.
     #[error("node {id} was not removed from the metadata quorum within {within:?}")]
-    NotLetGo {
+    VoterNotRemoved {
         /// The node.
         id: BrokerId,
         /// The timeout.
@@ -345,7 +345,7 @@ pub enum ClusterError {
 
 impl ClusterError {
     pub(super) fn not_saved(why: ClusterError) -> ClusterError {
-        ClusterError::NotNoted { why: Box::new(why) }
+        ClusterError::StateNotSaved { why: Box::new(why) }
     }
 }
 
@@ -357,8 +357,8 @@ fn describe_node(id: Option<BrokerId>) -> String {
     id.map_or_else(|| "the nodes".to_owned(), |id| format!("node {id}"))
 }
 
-fn log_suffix(last_words: &str) -> String {
-    if last_words.is_empty() { String::new() } else { format!("; last log lines:\n{last_words}") }
+fn log_suffix(log_tail: &str) -> String {
+    if log_tail.is_empty() { String::new() } else { format!("; last log lines:\n{log_tail}") }
 }
 
 /// Formats ids as `node 1` or `nodes 1, 2`.

@@ -156,9 +156,9 @@ pub struct Died {
     /// The node.
     pub id: BrokerId,
     /// The exit code or signal. Known only if this process started the node.
-    pub how: Option<String>,
+    pub exit_status: Option<String>,
     /// The last warnings and errors in its log.
-    pub last_words: String,
+    pub log_tail: String,
 }
 
 /// How far started nodes were verified to work.
@@ -182,7 +182,7 @@ impl Cluster {
     /// Returns [`ClusterError::Unknown`] if the cluster does not exist, and [`ClusterError::Busy`]
     /// if another command holds the lock for more than 45 seconds.
     pub async fn open(home: &Home) -> Result<Cluster, ClusterError> {
-        let lock = home.turn().await?;
+        let lock = home.lock().await?;
         let state = Cluster::peek(home)?;
         Ok(Cluster { home: home.clone(), state, lock })
     }
@@ -208,7 +208,7 @@ impl Cluster {
     /// # Errors
     ///
     /// Returns [`ClusterError::WrongState`] if the node has no live process, and
-    /// [`ClusterError::NotNoted`] if it was killed but the state could not be saved.
+    /// [`ClusterError::StateNotSaved`] if it was killed but the state could not be saved.
     pub fn kill(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         let process = self.live_process(id)?;
         self.state.node_mut(id)?.wanted = DesiredState::Killed;
@@ -220,7 +220,7 @@ impl Cluster {
     }
 
     /// Freezes a node with SIGSTOP. Its connections stay open, but it no longer responds. See also
-    /// [`Cluster::let_clients_go`].
+    /// [`Cluster::disconnect_clients`].
     pub fn pause(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         self.with_process(id, Process::pause)
     }
@@ -370,7 +370,7 @@ impl Cluster {
     ///
     /// # Cancel safety
     ///
-    /// If this fails or is dropped, nodes may be left stopped. Call [`Cluster::bring_back`] to
+    /// If this fails or is dropped, nodes may be left stopped. Call [`Cluster::start_stopped`] to
     /// start them.
     pub async fn restart(
         &mut self,
@@ -395,7 +395,7 @@ impl Cluster {
 
     /// Starts those of `ids` that are down or shutting down, one at a time. Continues after a
     /// failure, and returns the first one.
-    pub async fn bring_back(
+    pub async fn start_stopped(
         &mut self,
         ids: &[BrokerId],
         program: &Path,
@@ -437,12 +437,12 @@ impl Cluster {
         self.home.kill_services();
 
         // The cluster's directory may hold data of nodes that only an earlier state listed.
-        let here = recovery::node_ids_in(self.home.folder())
+        let here = recovery::node_ids_in(self.home.dir())
             .into_iter()
-            .map(|id| self.home.folder().join(format!("node-{id}")));
+            .map(|id| self.home.dir().join(format!("node-{id}")));
         // An interrupted decommission leaves the data of a node that is no longer in the state. The
         // cluster id tells it from other data.
-        let dir = self.state.data_folder().unwrap_or(self.home.folder());
+        let dir = self.state.data_root().unwrap_or(self.home.dir());
         let cluster_id = self.state.nodes.iter().find_map(|node| data_dir::cluster_id(&node.data));
         let siblings =
             recovery::node_ids_in(dir).into_iter().map(|id| dir.join(format!("node-{id}")));
@@ -463,7 +463,7 @@ impl Cluster {
             decommissioned.into_iter().chain(saved).chain(here).filter(|data| !is_shared(data))
         {
             data_dir::remove(&data)?;
-            if let Some(parent) = data.parent().filter(|parent| *parent != self.home.folder()) {
+            if let Some(parent) = data.parent().filter(|parent| *parent != self.home.dir()) {
                 // This succeeds only if the parent is empty, which means that it existed only for
                 // the nodes.
                 std::fs::remove_dir(parent).unwrap_or_default();
@@ -587,7 +587,7 @@ pub struct Running {
 pub fn running() -> Result<Option<Running>, ClusterError> {
     let running_in = |home: &Home| {
         let state = home.read().ok().flatten()?;
-        (!state.living().is_empty())
+        (!state.live_ids().is_empty())
             .then(|| Running { name: state.name.clone(), brokers: state.brokers() })
     };
     if named_by_environment().is_some() {
@@ -649,15 +649,15 @@ mod tests {
             cluster.restart(&ids, Path::new("/no/klog")).await,
             Err(ClusterError::Io { .. })
         ));
-        assert_eq!(cluster.state().living(), ids, "a restart that cannot succeed stops no node");
+        assert_eq!(cluster.state().live_ids(), ids, "a restart that cannot succeed stops no node");
         let killed = cluster.kill(ids[0]).unwrap_err().to_string();
         assert!(
             killed.contains("operation succeeded") && killed.contains("cluster.json"),
             "{killed}"
         );
-        assert_eq!(cluster.state().living(), ids[1..]);
-        assert!(matches!(cluster.stop(&ids).await, Err(ClusterError::NotNoted { .. })));
-        assert_eq!(cluster.state().living(), []);
+        assert_eq!(cluster.state().live_ids(), ids[1..]);
+        assert!(matches!(cluster.stop(&ids).await, Err(ClusterError::StateNotSaved { .. })));
+        assert_eq!(cluster.state().live_ids(), []);
         // The children have already been reaped.
         for child in &mut children {
             let _ = child.wait();
@@ -672,7 +672,7 @@ mod tests {
         cluster.state.node_mut(ids[0]).unwrap().wanted = DesiredState::Stopped;
         cluster.settle().await.unwrap();
         assert_eq!(
-            (cluster.state().living().as_slice(), cluster.state().nodes[0].state()),
+            (cluster.state().live_ids().as_slice(), cluster.state().nodes[0].state()),
             (&ids[1..], State::Stopped)
         );
         cluster.kill(ids[1]).unwrap();

@@ -78,11 +78,11 @@ pub struct BrokerConfig {
     /// The interval between checkpoints of the recovery points.
     pub flush_checkpoint_ms: u64,
     /// The interval between checkpoints of the high watermarks.
-    pub mark_checkpoint_ms: u64,
+    pub high_watermark_checkpoint_ms: u64,
     /// Whether log compaction is enabled.
     pub cleaner: bool,
     /// The backoff between compaction runs.
-    pub cleaner_rest_ms: u64,
+    pub cleaner_backoff_ms: u64,
     /// The memory for the key map of one compaction run.
     pub cleaner_keys_bytes_max: usize,
     /// How long the state of an inactive producer is kept.
@@ -383,12 +383,14 @@ impl BrokerConfig {
             retention_check_ms: reader.unsigned("log.retention.check.interval.ms"),
             first_retention_ms: reader.unsigned("log.initial.task.delay.ms"),
             flush_checkpoint_ms: interval_ms("log.flush.offset.checkpoint.interval.ms"),
-            mark_checkpoint_ms: interval_ms("replica.high.watermark.checkpoint.interval.ms"),
+            high_watermark_checkpoint_ms: interval_ms(
+                "replica.high.watermark.checkpoint.interval.ms",
+            ),
             cleaner: reader.is_on("log.cleaner.enable"),
             cleaner_keys_bytes_max: reader
                 .count("log.cleaner.dedupe.buffer.size")
                 .max(limits::COMPACTION_KEYS_BYTES_MIN),
-            cleaner_rest_ms: interval_ms("log.cleaner.backoff.ms"),
+            cleaner_backoff_ms: interval_ms("log.cleaner.backoff.ms"),
             producer_expiry_ms: reader.number("producer.id.expiration.ms"),
             replica_lag_ms_max: reader.unsigned("replica.lag.time.max.ms"),
             replica_fetch_bytes_max: reader.int("replica.fetch.max.bytes"),
@@ -551,7 +553,7 @@ mod tests {
     /// A follower would drop the connection and repeat the same fetch.
     #[test]
     fn fetch_response_fits_the_followers_limit() {
-        assert!(read(&["fetch.max.bytes=2147483647"]).fetch_bytes_max < limits::ANSWER_BYTES_MAX);
+        assert!(read(&["fetch.max.bytes=2147483647"]).fetch_bytes_max < limits::RESPONSE_BYTES_MAX);
     }
 
     #[test]

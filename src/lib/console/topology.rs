@@ -20,7 +20,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Reads the state file of the local cluster, if any. May move the shared client to another broker.
 pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster>> {
     Box::pin(async move {
-        if local_state(console).is_some_and(|state| state.living().is_empty()) {
+        if local_state(console).is_some_and(|state| state.live_ids().is_empty()) {
             return Err(PageError::unavailable(
                 "The cluster is down",
                 "No node is running. Use the Start buttons in the cluster overview.",

@@ -173,7 +173,7 @@ pub enum CredentialError {
 pub(super) fn credentials(
     image: &ClusterImage,
     changes: &[CredentialChange],
-    is_sent_again: bool,
+    is_retry: bool,
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<(), CredentialError>)> {
     let mut results: Vec<(String, Result<(), CredentialError>)> = Vec::new();
@@ -181,7 +181,7 @@ pub(super) fn credentials(
     let mut accepted = Vec::new();
     let mut index_by_user: BTreeMap<&String, usize> = BTreeMap::new();
     for change in changes {
-        let mut checked = check(image, change, is_sent_again);
+        let mut checked = check(image, change, is_retry);
         if checked.is_ok() {
             let is_first = seen.insert((&change.user, change.mechanism));
             if !is_first {
@@ -218,14 +218,14 @@ pub(super) fn credentials(
 fn check(
     image: &ClusterImage,
     change: &CredentialChange,
-    is_sent_again: bool,
+    is_retry: bool,
 ) -> Result<Record, CredentialError> {
     if change.user.is_empty() {
         return Err(CredentialError::NoName);
     }
     let mechanism = change.mechanism.ok_or(CredentialError::UnknownMechanism)?;
     let credential = match &change.password {
-        None if !is_sent_again && image.access().credential(&change.user, mechanism).is_none() => {
+        None if !is_retry && image.access().credential(&change.user, mechanism).is_none() => {
             return Err(CredentialError::NotThere);
         }
         None => None,

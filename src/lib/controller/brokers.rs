@@ -93,7 +93,7 @@ fn demote_replicas(
     let id = registration.broker;
     let served_epoch = image.broker(id).and_then(|current| current.served_epoch);
     let is_stale_backup =
-        matches!(registration.logs, LogCondition::Whole(of) if Some(of) < served_epoch);
+        matches!(registration.logs, LogCondition::Intact(of) if Some(of) < served_epoch);
 
     Elector::new(image, cx).with_fenced(id).change_partitions(image, records, |partition| {
         if registration.logs == LogCondition::Gone {
@@ -141,7 +141,7 @@ fn has_intact_logs(broker: &Broker, logs: &LogCondition) -> bool {
         Some(served) if broker.fenced => served,
         Some(_) | None => broker.epoch,
     };
-    matches!(logs, LogCondition::Whole(epoch) if (oldest..=broker.epoch).contains(epoch))
+    matches!(logs, LogCondition::Intact(epoch) if (oldest..=broker.epoch).contains(epoch))
 }
 
 /// Records that a broker has lost committed records of a partition. This applies even if the

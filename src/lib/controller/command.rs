@@ -96,11 +96,11 @@ pub enum Command {
         changes: Vec<CredentialChange>,
         /// Whether this is a retry that a previous controller may have applied. Deleting a missing
         /// credential then succeeds.
-        is_sent_again: bool,
+        is_retry: bool,
     },
     /// Sets these credentials only if the cluster has none. Every broker that is configured with an
     /// initial user may send this.
-    MakeFirstUser(Vec<CredentialChange>),
+    CreateFirstUser(Vec<CredentialChange>),
     /// Changes client quotas (KIP-546).
     AlterQuotas {
         /// The changes.
@@ -177,7 +177,7 @@ impl Command {
             | Command::AlterPartitions { .. }
             | Command::BalanceLeaders
             | Command::AllocateProducerIds
-            | Command::MakeFirstUser(_) => false,
+            | Command::CreateFirstUser(_) => false,
         }
     }
 }
@@ -191,10 +191,10 @@ pub enum LogCondition {
     ///
     /// If the broker has since been unfenced under a later epoch, the controller treats the logs as
     /// a restored backup that lacks records.
-    Whole(BrokerEpoch),
+    Intact(BrokerEpoch),
     /// Unverified: some logs may have lost their tails. The broker is removed from every ISR and
     /// ELR.
-    Unsure,
+    Unverified,
     /// All logs are lost, because the disk is new. The broker is removed from every ISR and ELR,
     /// and cannot be elected as a last known leader.
     Gone,
@@ -341,7 +341,7 @@ impl RequestAttempt {
     }
 
     /// Whether any attempt of this request created the topic with this id.
-    pub fn has_made(&self, id: TopicId) -> bool {
+    pub fn has_created(&self, id: TopicId) -> bool {
         self.request.to_bytes()[..12] == id.to_bytes()[..12]
     }
 }

@@ -105,10 +105,10 @@ pub(super) fn topics(
         let created = match (topic, other) {
             (Err(error), _) => Err(error),
             _ if requested > limits::PARTITIONS_PER_REQUEST_MAX => {
-                Err(ControllerError::TooManyPartitions { asked: requested })
+                Err(ControllerError::TooManyPartitions { requested })
             }
             (Ok(_), Some(other)) => {
-                Err(ControllerError::SameFolders { name: name.clone(), other: other.clone() })
+                Err(ControllerError::SameDirectories { name: name.clone(), other: other.clone() })
             }
             (Ok(topic), None) => create_topic(
                 image,
@@ -150,7 +150,7 @@ fn create_topic(
 ) -> Result<Created, ControllerError> {
     if let Some(existing) = image.topic(&topic.name)
         && let Some(sending) = topic.sending
-        && sending.has_made(existing.id)
+        && sending.has_created(existing.id)
     {
         return Ok(already_created(existing));
     }
@@ -268,7 +268,7 @@ fn new_partition(
 ) -> Result<(PartitionIndex, Partition), ControllerError> {
     let isr: Vec<BrokerId> =
         replicas.iter().copied().filter(|id| placement.is_active(*id)).collect();
-    let leader = Some(*isr.first().ok_or(ControllerError::NobodyActive { partition: index })?);
+    let leader = Some(*isr.first().ok_or(ControllerError::NoActiveReplica { partition: index })?);
     let index = PartitionIndex::new(index).expect("counted from 0");
     Ok((
         index,
@@ -398,7 +398,7 @@ fn place(
         placed = placement.extend(&[], &[], replicas_count, |id| !capacity.is_cordoned(id));
     }
     let nodes = placement.nodes_count() - capacity.cordoned_count();
-    let replicas = placed.ok_or(ControllerError::TooFewNodes { asked: requested, nodes })?;
+    let replicas = placed.ok_or(ControllerError::TooFewNodes { requested, nodes })?;
     capacity.reserve(replicas.iter().copied())?;
     Ok(replicas)
 }
@@ -524,7 +524,7 @@ fn add_partitions(
         return Err(ControllerError::NoIncrease {
             topic: request.topic.clone(),
             now: current_count,
-            asked: request.count,
+            requested: request.count,
         });
     }
     if topic.name.is_internal() {
@@ -533,7 +533,7 @@ fn add_partitions(
     let new_count = usize::try_from(request.count - current_count).unwrap_or(usize::MAX);
     let requested = added_count.saturating_add(new_count);
     if requested > limits::PARTITIONS_PER_REQUEST_MAX {
-        return Err(ControllerError::TooManyPartitions { asked: requested });
+        return Err(ControllerError::TooManyPartitions { requested });
     }
 
     let assignments = request.assignments.as_deref();

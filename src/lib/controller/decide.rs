@@ -109,7 +109,7 @@ pub(crate) fn decide_with_contacts(
             let altered = isr::alter(image, *from, changes, cx, &mut records);
             internal_topics::raise_min_isr(image, cx, &mut records);
             elect::after_config_change(image, cx, &mut records);
-            Reply::IsrAnswered(altered)
+            Reply::PartitionsAltered(altered)
         }
         Command::Reassign { partitions, replication_may_change } => Reply::Reassigned(
             reassign::partitions(image, partitions, *replication_may_change, cx, &mut records),
@@ -154,10 +154,10 @@ pub(crate) fn decide_with_contacts(
             });
             Reply::ProducerIds { first }
         }
-        Command::AlterCredentials { changes, is_sent_again } => Reply::CredentialsAltered(
-            access::credentials(image, changes, *is_sent_again, &mut records),
-        ),
-        Command::MakeFirstUser(changes) => {
+        Command::AlterCredentials { changes, is_retry } => {
+            Reply::CredentialsAltered(access::credentials(image, changes, *is_retry, &mut records))
+        }
+        Command::CreateFirstUser(changes) => {
             let changes = if image.access().credentials.is_empty() { &changes[..] } else { &[] };
             Reply::CredentialsAltered(access::credentials(image, changes, false, &mut records))
         }
@@ -212,7 +212,7 @@ fn is_validation(command: &Command) -> bool {
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds
         | Command::AlterCredentials { .. }
-        | Command::MakeFirstUser(_)
+        | Command::CreateFirstUser(_)
         | Command::CreateAcls(_)
         | Command::DeleteAcls(_)
         | Command::Annotate(_)

@@ -90,9 +90,10 @@ fn elect(
             PartitionChange::new(current).elect_preferred(),
             ControllerError::PreferredNotAvailable,
         ),
-        Election::Unclean => {
-            (PartitionChange::new(current).allow_unclean(reports), ControllerError::NobodyCanLead)
-        }
+        Election::Unclean => (
+            PartitionChange::new(current).allow_unclean(reports),
+            ControllerError::NoEligibleLeader,
+        ),
     };
     next.build(elector, elector.config_of(topic)).ok_or(error)
 }

@@ -52,7 +52,7 @@ pub enum ControllerError {
         "Topic '{name}' collides with existing topic: {other}. The broker's file system is \
          case-insensitive."
     )]
-    SameFolders {
+    SameDirectories {
         /// The name.
         name: String,
         /// The existing topic.
@@ -92,14 +92,16 @@ pub enum ControllerError {
     #[error("Number of partitions was set to an invalid non-positive value.")]
     PartitionsNotPositive,
     /// The requested partition count is not higher than the current one.
-    #[error("Topic '{topic}' currently has {now} partition(s); {asked} would not be an increase.")]
+    #[error(
+        "Topic '{topic}' currently has {now} partition(s); {requested} would not be an increase."
+    )]
     NoIncrease {
         /// The topic.
         topic: String,
         /// The current count.
         now: i32,
         /// The requested count.
-        asked: i32,
+        requested: i32,
     },
     /// An internal topic cannot grow, because groups and transactions are mapped to partitions by
     /// its partition count.
@@ -113,12 +115,12 @@ pub enum ControllerError {
     },
     /// The request would create too many partitions.
     #[error(
-        "Cannot create {asked} partitions in one request; the limit is {}.",
+        "Cannot create {requested} partitions in one request; the limit is {}.",
         limits::PARTITIONS_PER_REQUEST_MAX
     )]
     TooManyPartitions {
         /// The requested count.
-        asked: usize,
+        requested: usize,
     },
     /// The filters of one request match the same ACLs too many times.
     #[error(
@@ -132,19 +134,19 @@ pub enum ControllerError {
     ReplicationNotPositive,
     /// The replication factor exceeds the number of brokers.
     #[error(
-        "Unable to replicate the partition {asked} time(s): The target replication factor of \
-         {asked} cannot be reached because only {nodes} broker(s) are registered and not \
+        "Unable to replicate the partition {requested} time(s): The target replication factor of \
+         {requested} cannot be reached because only {nodes} broker(s) are registered and not \
          cordoned."
     )]
     TooFewNodes {
         /// The requested replication factor.
-        asked: i16,
+        requested: i16,
         /// The number of registered brokers that are not cordoned.
         nodes: usize,
     },
     /// None of a new partition's replicas is on an active broker.
     #[error("All brokers assigned to partition {partition} are fenced or in controlled shutdown.")]
-    NobodyActive {
+    NoActiveReplica {
         /// The partition.
         partition: i32,
     },
@@ -299,12 +301,12 @@ pub enum ControllerError {
     #[error("No partition reassignment is in progress.")]
     NoReassignment,
     /// The reassignment would change the replication factor, which the request forbids.
-    #[error("The replication factor is changed from {now} to {asked}.")]
+    #[error("The replication factor is changed from {now} to {requested}.")]
     ReplicationChanges {
         /// The current replication factor.
         now: usize,
         /// The requested replication factor.
-        asked: usize,
+        requested: usize,
     },
     /// The reassignment would remove every replica that can be elected without data loss.
     #[error(
@@ -333,7 +335,7 @@ pub enum ControllerError {
     PreferredNotAvailable,
     /// No replica can lead.
     #[error("No live replica is eligible to become leader.")]
-    NobodyCanLead,
+    NoEligibleLeader,
     /// `delete.topic.enable` is off.
     #[error("Topic deletion is disabled.")]
     DeletionDisabled,

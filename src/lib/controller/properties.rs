@@ -104,8 +104,8 @@ impl Run {
 
     fn register(&mut self, broker: BrokerId, choice: u8, clean: bool) -> Reply {
         let logs = match self.image.broker(broker) {
-            Some(current) if clean => LogCondition::Whole(current.epoch),
-            Some(_) | None => LogCondition::Unsure,
+            Some(current) if clean => LogCondition::Intact(current.epoch),
+            Some(_) | None => LogCondition::Unverified,
         };
         let incarnation = Uuid::from_bytes([choice; 16]);
         let registration = Registration {
@@ -219,7 +219,7 @@ impl Run {
         };
         let command =
             Command::AlterPartitions { from: self.broker_ref(from, false), changes: vec![change] };
-        let Reply::IsrAnswered(Ok(results)) = self.decide(&command) else { return };
+        let Reply::PartitionsAltered(Ok(results)) = self.decide(&command) else { return };
         if let [IsrChangeResult { outcome: Ok(after), .. }] = &results[..] {
             assert_eq!(current.leader, Some(from), "only the leader may change the ISR");
             // A leader adds only replicas that have caught up.

@@ -90,7 +90,10 @@ fn start(
 ) -> Result<PartitionChange<'_>, ControllerError> {
     let before: Vec<BrokerId> = original_replicas(current).collect();
     if !replication_may_change && before.len() != target.len() {
-        return Err(ControllerError::ReplicationChanges { now: before.len(), asked: target.len() });
+        return Err(ControllerError::ReplicationChanges {
+            now: before.len(),
+            requested: target.len(),
+        });
     }
 
     // A replica added by an earlier reassignment may be electable by now, or even the only copy.

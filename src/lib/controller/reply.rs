@@ -18,7 +18,7 @@ pub enum Reply {
     /// To UnfenceBroker, FenceBroker, BeginShutdown, EndShutdown, UnregisterBroker and Confirm.
     Broker(Result<(), ControllerError>),
     /// To AlterPartitions: the result of each change, or the error that rejected the whole command.
-    IsrAnswered(Result<Vec<IsrChangeResult>, ControllerError>),
+    PartitionsAltered(Result<Vec<IsrChangeResult>, ControllerError>),
     /// To Reassign: the result for each topic name and partition index.
     Reassigned(Vec<((String, i32), Result<Reassigned, ControllerError>)>),
     /// To BalanceLeaders.
@@ -41,7 +41,7 @@ pub enum Reply {
         /// The first id.
         first: ProducerId,
     },
-    /// To AlterCredentials and MakeFirstUser: one result per user.
+    /// To AlterCredentials and CreateFirstUser: one result per user.
     CredentialsAltered(Vec<(String, Result<(), CredentialError>)>),
     /// To AlterQuotas, which cannot fail.
     QuotasAltered,

@@ -31,7 +31,7 @@ pub fn check_size(command: &Command) -> Result<(), TooLarge> {
     match command {
         Command::CreateTopics { topics, .. } => check(topics, topic_len),
         Command::AlterConfigs { changes, .. } => check(changes, config_len),
-        Command::AlterCredentials { changes, .. } | Command::MakeFirstUser(changes) => {
+        Command::AlterCredentials { changes, .. } | Command::CreateFirstUser(changes) => {
             check(changes, credential_len)
         }
         Command::AlterQuotas { changes, .. } => check(changes, quota_len),

@@ -277,7 +277,7 @@ impl Harness {
         match reply {
             Reply::Registered(Ok(epoch)) => format!("registered, epoch {epoch}\n"),
             Reply::Broker(Ok(())) => "done\n".to_owned(),
-            Reply::IsrAnswered(Ok(results)) => {
+            Reply::PartitionsAltered(Ok(results)) => {
                 let line = |response: &IsrChangeResult| {
                     let partition = format!("{}-{}", self.name(response.topic), response.index);
                     match &response.outcome {
@@ -289,7 +289,7 @@ impl Harness {
             }
             Reply::Registered(Err(error))
             | Reply::Broker(Err(error))
-            | Reply::IsrAnswered(Err(error)) => {
+            | Reply::PartitionsAltered(Err(error)) => {
                 format!("refused. {error}\n")
             }
             Reply::Reassigned(entries) => lines(
@@ -410,9 +410,9 @@ impl Harness {
             "producer-ids" => Command::AllocateProducerIds,
             verb @ ("credentials" | "credentials-again") => Command::AlterCredentials {
                 changes: items(rest).map(credential).collect(),
-                is_sent_again: verb != "credentials",
+                is_retry: verb != "credentials",
             },
-            "first-user" => Command::MakeFirstUser(items(rest).map(credential).collect()),
+            "first-user" => Command::CreateFirstUser(items(rest).map(credential).collect()),
             "quotas" => {
                 Command::AlterQuotas { changes: items(rest).map(quotas).collect(), validate_only }
             }
@@ -460,11 +460,11 @@ impl Harness {
             logs: match self.image.broker(broker) {
                 _ if words.contains(&"empty") => LogCondition::Gone,
                 _ if named("short=").is_some() => LogCondition::Short(first_of(named("short="))),
-                _ if named("of=").is_some() => LogCondition::Whole(
+                _ if named("of=").is_some() => LogCondition::Intact(
                     BrokerEpoch::new(named("of=").map_or(0, number)).expect("an epoch"),
                 ),
-                Some(now) if words.contains(&"clean") => LogCondition::Whole(now.epoch),
-                Some(_) | None => LogCondition::Unsure,
+                Some(now) if words.contains(&"clean") => LogCondition::Intact(now.epoch),
+                Some(_) | None => LogCondition::Unverified,
             },
             listeners: [].into(),
             advertised: None,

@@ -18,9 +18,9 @@ pub struct ClusterView {
     /// The config of groups that have no overrides.
     pub rules: ConsumerGroupConfig,
     /// The configs of groups that have overrides.
-    pub own_rules: BTreeMap<GroupId, ConsumerGroupConfig>,
+    pub group_configs: BTreeMap<GroupId, ConsumerGroupConfig>,
     /// Limits the topics that a regex subscription can match. `None` if authorization is disabled.
-    pub rights: Option<Authorization>,
+    pub authorization: Option<Authorization>,
 }
 
 /// An authorizer together with the current ACLs.
@@ -60,9 +60,9 @@ impl ClusterView {
     /// Returns a view without topics.
     pub fn new(
         config: ConsumerGroupConfig,
-        own_rules: BTreeMap<GroupId, ConsumerGroupConfig>,
+        group_configs: BTreeMap<GroupId, ConsumerGroupConfig>,
     ) -> ClusterView {
-        ClusterView { rules: config, own_rules, ..ClusterView::default() }
+        ClusterView { rules: config, group_configs, ..ClusterView::default() }
     }
 
     /// Adds a topic.
@@ -125,11 +125,11 @@ impl ClusterView {
                 topic,
             )
         };
-        self.rights.as_ref().is_none_or(allows)
+        self.authorization.as_ref().is_none_or(allows)
     }
 
     /// Returns the effective config of a group.
     pub(super) fn config_of(&self, group: &str) -> ConsumerGroupConfig {
-        self.own_rules.get(group).copied().unwrap_or(self.rules)
+        self.group_configs.get(group).copied().unwrap_or(self.rules)
     }
 }

@@ -144,7 +144,7 @@ pub enum Event {
     /// A LeaveGroup request.
     Leave(Ticket, GroupId, Vec<LeavingMember>),
     /// A ConsumerGroupHeartbeat request.
-    Beat(Ticket, Box<ConsumerHeartbeat>),
+    ConsumerHeartbeat(Ticket, Box<ConsumerHeartbeat>),
     /// The cluster metadata has changed.
     Cluster(Arc<ClusterView>),
     /// An OffsetCommit or TxnOffsetCommit request.
@@ -159,7 +159,7 @@ pub enum Event {
     /// may exist again.
     TopicsGone(Vec<(TopicName, TopicId)>),
     /// The clients that sent these requests have disconnected.
-    HungUp(BTreeSet<Ticket>),
+    Disconnected(BTreeSet<Ticket>),
     /// The deadline from [`super::Groups::next_deadline`] may have passed.
     TimePassed,
     /// Runs the periodic check for expired offsets (`offsets.retention.check.interval.ms`).
@@ -171,13 +171,13 @@ pub enum Event {
     /// was isolated.
     Late(AppendId, AppendFailure),
     /// This append was not written.
-    Refused(AppendId, AppendFailure),
+    Rejected(AppendId, AppendFailure),
 }
 
 /// An action for the caller. Actions must be carried out in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Append these records as one batch, then report [`Event::Committed`] or [`Event::Refused`].
+    /// Append these records as one batch, then report [`Event::Committed`] or [`Event::Rejected`].
     /// [`Event::Late`] may come first.
     Append(AppendId, Vec<Record>),
     /// Like `Append`, but as part of the transaction that the current event refers to.
@@ -284,7 +284,7 @@ impl MemberRef {
 #[derive(Clone, Debug)]
 pub struct Sync {
     /// The sender.
-    pub whom: MemberRef,
+    pub sender: MemberRef,
     /// The protocol type that the member expects.
     pub protocol_type: Option<Arc<str>>,
     /// The protocol that the member expects.
@@ -308,7 +308,7 @@ pub struct LeavingMember {
 #[derive(Clone, Debug)]
 pub struct CommitOffsets {
     /// The sender. A simple consumer or an admin tool has no member id and no generation.
-    pub whom: MemberRef,
+    pub sender: MemberRef,
     /// Whether the client understands GROUP_ID_NOT_FOUND and member epochs (from version 9).
     pub knows_missing_groups: bool,
     /// The requested retention time (up to version 4).
@@ -373,7 +373,7 @@ pub enum GroupError {
     MetadataTooLarge,
     /// A ConsumerGroupHeartbeat request is invalid.
     #[error("{0}")]
-    BadBeat(InvalidHeartbeat),
+    InvalidHeartbeat(InvalidHeartbeat),
     /// A heartbeat has the wrong member epoch.
     #[error("the member epoch is fenced: the member must give up its partitions and rejoin")]
     FencedEpoch,
@@ -382,7 +382,7 @@ pub enum GroupError {
     StaleEpoch,
     /// A member of a consumer group committed with a request version that has no member epoch.
     #[error("members of this group must use OffsetCommit version 9 or later")]
-    EpochsNotSpoken,
+    MemberEpochUnsupported,
     /// The instance id is still in use.
     #[error("another member is using this group.instance.id and has not left the group")]
     UnreleasedInstance,
@@ -440,8 +440,8 @@ pub enum Reply {
     Heartbeat(Result<(), GroupError>),
     /// To [`Event::Leave`], with one result per member.
     Leave(Result<Vec<Result<(), GroupError>>, GroupError>),
-    /// To [`Event::Beat`].
-    Beat(Result<ConsumerHeartbeatReply, GroupError>),
+    /// To [`Event::ConsumerHeartbeat`].
+    ConsumerHeartbeat(Result<ConsumerHeartbeatReply, GroupError>),
     /// To [`Event::Commit`], with one result per offset.
     Commit(Result<Vec<Result<(), GroupError>>, GroupError>),
     /// To [`Event::EndTransaction`].

@@ -138,7 +138,7 @@ impl Groups {
             Event::Leave(ticket, group, leaving) => {
                 self.handle_leave(now, ticket, &group, leaving, out)
             }
-            Event::Beat(ticket, heartbeat_request) => {
+            Event::ConsumerHeartbeat(ticket, heartbeat_request) => {
                 self.consumer_heartbeat(now, ticket, *heartbeat_request, out)
             }
             Event::Cluster(cluster) => self.update_cluster(now, cluster, out),
@@ -157,7 +157,7 @@ impl Groups {
                 self.delete_offsets(now, ticket, &group, partitions, out)
             }
             Event::TopicsGone(topics) => self.delete_topic_offsets(now, &topics, out),
-            Event::HungUp(tickets) => {
+            Event::Disconnected(tickets) => {
                 let (groups, mut cx) = self.split(now, out);
                 for group in groups.values_mut() {
                     group.on_disconnect(&mut cx, &tickets);
@@ -171,7 +171,7 @@ impl Groups {
                 }
             }
             Event::Late(append, cause) => self.on_late(now, append, cause, out),
-            Event::Refused(append, cause) => {
+            Event::Rejected(append, cause) => {
                 if let Some(failed) = self.appends.take(append) {
                     self.unstage(&failed);
                     self.on_failed(now, failed, cause, out);
@@ -257,7 +257,7 @@ impl Groups {
             self.groups.get(&member_ref.group).is_some_and(|group| !group.missing_topics.is_empty())
         };
         self.follows_cluster
-            || matches!(event, Event::Beat(..) | Event::Join(..))
+            || matches!(event, Event::ConsumerHeartbeat(..) | Event::Join(..))
             || matches!(event, Event::Heartbeat(_, member_ref) if awaits_topic(member_ref))
     }
 
@@ -337,7 +337,7 @@ impl Groups {
     }
 
     fn sync(&mut self, now: Now, ticket: Ticket, sync: Sync, out: &mut Vec<Effect>) {
-        let id = sync.whom.group.clone();
+        let id = sync.sender.group.clone();
         let rejection = if sync.must_name_protocol
             && (sync.protocol_type.is_none() || sync.protocol.is_none())
         {
@@ -428,7 +428,7 @@ impl Groups {
 
     /// Replaces the cluster metadata, and lets every group react to the changes.
     fn update_cluster(&mut self, now: Now, cluster: Arc<ClusterView>, out: &mut Vec<Effect>) {
-        let acls_changed = self.cluster.rights != cluster.rights;
+        let acls_changed = self.cluster.authorization != cluster.authorization;
         let changed = cluster.changed_since(&self.cluster);
         let before = std::mem::replace(&mut self.cluster, cluster);
         let (groups, mut cx) = self.split(now, out);
@@ -438,8 +438,8 @@ impl Groups {
     }
 
     fn commit(&mut self, now: Now, ticket: Ticket, commit: CommitOffsets, out: &mut Vec<Effect>) {
-        let id = commit.whom.group.clone();
-        if !self.groups.contains_key(&id) && commit.whom.generation.is_some() {
+        let id = commit.sender.group.clone();
+        if !self.groups.contains_key(&id) && commit.sender.generation.is_some() {
             let error = if commit.knows_missing_groups {
                 GroupError::GroupNotFound
             } else {
@@ -745,7 +745,7 @@ impl Reply {
             Reply::Sync(_) => Reply::Sync(Err(error)),
             Reply::Heartbeat(_) => Reply::Heartbeat(Err(error)),
             Reply::Leave(_) => Reply::Leave(Err(error)),
-            Reply::Beat(_) => Reply::Beat(Err(error)),
+            Reply::ConsumerHeartbeat(_) => Reply::ConsumerHeartbeat(Err(error)),
             Reply::Commit(_) => Reply::Commit(Err(error)),
             Reply::EndTransaction(_) => Reply::EndTransaction(Err(error)),
             Reply::Delete(_) => Reply::Delete(Err(error)),

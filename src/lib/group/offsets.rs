@@ -154,8 +154,8 @@ impl Group {
         }
         // A commit also counts as a heartbeat.
         if let (Some(member), Phase::Stable | Phase::Preparing { .. }) =
-            (&commit.whom.member, self.phase)
-            && !commit.whom.is_operator()
+            (&commit.sender.member, self.phase)
+            && !commit.sender.is_operator()
         {
             self.expect_heartbeat(cx, member);
         }
@@ -207,7 +207,7 @@ impl Group {
         if self.phase == Phase::Dead {
             return Err(GroupError::Dead);
         }
-        if commit.whom.is_operator() {
+        if commit.sender.is_operator() {
             return Ok(());
         }
         match &self.consumers {
@@ -217,7 +217,7 @@ impl Group {
     }
 
     fn check_classic_commit(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
-        let member_ref = &commit.whom;
+        let member_ref = &commit.sender;
         // An empty group accepts commits from simple consumers and admin tools.
         if member_ref.generation.is_none() && self.phase == Phase::Empty {
             return Ok(());

@@ -145,7 +145,7 @@ impl Harness {
                     .filter(|(_, name)| names.contains(&name.as_str()))
                     .map(|(ticket, _)| ticket);
                 let tickets = tickets.collect();
-                self.step(Event::HungUp(tickets));
+                self.step(Event::Disconnected(tickets));
             }
             "sync" => {
                 let ticket = self.ticket(words.at(1));
@@ -154,7 +154,7 @@ impl Harness {
                     .map(|(id, data)| (MemberId::new(id), bytes(data)))
                     .collect();
                 let sync = Sync {
-                    whom: member_ref(group, words.at(3), words.at(4), &words),
+                    sender: member_ref(group, words.at(3), words.at(4), &words),
                     protocol_type: words.maybe("type").map(Into::into),
                     protocol: words.maybe("protocol").map(Into::into),
                     must_name_protocol: words.number("v", 3) >= 5,
@@ -183,7 +183,12 @@ impl Harness {
             "commit" => {
                 let ticket = self.ticket(words.at(1));
                 let commit = CommitOffsets {
-                    whom: member_ref(group, words.text("gen", "-1"), words.text("id", ""), &words),
+                    sender: member_ref(
+                        group,
+                        words.text("gen", "-1"),
+                        words.text("id", ""),
+                        &words,
+                    ),
                     knows_missing_groups: words.number("v", 8) >= 9,
                     retention_ms: words.maybe("keep").and_then(|ms| ms.parse().ok()),
                     producer_id: words.maybe("txn").map(|id| id.parse().expect("a producer's id")),
@@ -210,7 +215,7 @@ impl Harness {
             "beat" => {
                 let ticket = self.ticket(words.at(1));
                 let heartbeat_request = self.heartbeat_request(group, &words);
-                self.step(Event::Beat(ticket, Box::new(heartbeat_request)));
+                self.step(Event::ConsumerHeartbeat(ticket, Box::new(heartbeat_request)));
             }
             "topics" => {
                 let mut cluster = ClusterView::default();
@@ -223,7 +228,7 @@ impl Harness {
                         count.parse().expect("a count"),
                     );
                 }
-                cluster.rights = words.maybe("may").map(authorization);
+                cluster.authorization = words.maybe("may").map(authorization);
                 self.cluster = Arc::new(cluster);
                 match words.maybe("amid") {
                     Some("restart") => self.restart(),
@@ -264,7 +269,7 @@ impl Harness {
                 };
                 self.delays_appends = false;
                 for (append, _) in std::mem::take(&mut self.waiting) {
-                    self.step(Event::Refused(append, why));
+                    self.step(Event::Rejected(append, why));
                 }
             }
             "restart" => self.restart(),
@@ -316,7 +321,7 @@ impl Harness {
                             .map(|(_, name, partitions)| format!("{name}{partitions:?}"))
                             .collect::<String>()
                     };
-                    let kind = if m.says.classic.is_some() { " classic" } else { "" };
+                    let kind = if m.metadata.classic.is_some() { " classic" } else { "" };
                     let _ = writeln!(
                         self.output,
                         "  {} epoch {}{kind} has {} target {}",
@@ -632,7 +637,7 @@ fn reply_text(reply: Reply) -> String {
         Reply::Heartbeat(result) | Reply::Delete(result) | Reply::EndTransaction(result) => {
             result.map_or_else(|e| format!("{e:?}"), |()| "ok".into())
         }
-        Reply::Beat(Ok(beaten)) => {
+        Reply::ConsumerHeartbeat(Ok(beaten)) => {
             let epoch =
                 beaten.epoch.map_or("gone".into(), |epoch| format!("epoch {}", epoch.get()));
             let slots = |(id, partitions): &(crate::types::TopicId, Vec<i32>)| {
@@ -643,7 +648,7 @@ fn reply_text(reply: Reply) -> String {
             });
             format!("{} {epoch} next {}{has}", beaten.member, beaten.interval_ms)
         }
-        Reply::Beat(Err(error)) => format!("{error:?}"),
+        Reply::ConsumerHeartbeat(Err(error)) => format!("{error:?}"),
         Reply::Leave(result) | Reply::Commit(result) | Reply::DeleteOffsets(result) => {
             result.map_or_else(|e| format!("{e:?}"), each)
         }

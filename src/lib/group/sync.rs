@@ -34,7 +34,7 @@ impl Group {
         ticket: Ticket,
         sync: Sync,
     ) -> Result<Option<SyncReply>, GroupError> {
-        let member = self.check_current(&sync.whom)?;
+        let member = self.check_current(&sync.sender)?;
         if differs(&sync.protocol_type, &self.protocol_type)
             || differs(&sync.protocol, &self.protocol)
         {

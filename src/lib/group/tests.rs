@@ -51,7 +51,7 @@ impl Harness {
 
     fn sync(&mut self, generation: i32) {
         let sync = Sync {
-            whom: member_ref(Some("m-1"), generation),
+            sender: member_ref(Some("m-1"), generation),
             protocol_type: None,
             protocol: None,
             must_name_protocol: false,
@@ -145,8 +145,9 @@ fn member_id_is_short_even_for_a_long_client_id() {
             Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
         if let Some(heartbeat_request) = consumer_request {
             assert!(matches!(
-                harness.step(|ticket| Event::Beat(ticket, Box::new(heartbeat_request))),
-                Some(Reply::Beat(Ok(_)))
+                harness
+                    .step(|ticket| Event::ConsumerHeartbeat(ticket, Box::new(heartbeat_request))),
+                Some(Reply::ConsumerHeartbeat(Ok(_)))
             ));
         }
         let long = Join { client_id: "a".repeat(32_767).into(), ..join("1", None) };
@@ -207,7 +208,7 @@ fn offset_commit_validation_by_group_state() {
             };
             let commit = CommitOffsets {
                 producer_id: None,
-                whom: member_ref(member, generation),
+                sender: member_ref(member, generation),
                 knows_missing_groups: true,
                 retention_ms: None,
                 offsets: vec![OffsetToCommit { partition: at, committed }],
@@ -245,10 +246,10 @@ fn the_tombstones_of_a_group_with_a_long_name_fit_into_batches() {
             partition: TopicPartition { topic: topic.clone(), partition },
             committed,
         }];
-        let whom = MemberRef { group: group.clone(), ..member_ref(None, -1) };
+        let sender = MemberRef { group: group.clone(), ..member_ref(None, -1) };
         let commit = CommitOffsets {
             producer_id: None,
-            whom,
+            sender,
             knows_missing_groups: true,
             retention_ms: None,
             offsets,

@@ -24,7 +24,7 @@ pub struct Corrupted {
 /// Inverts the last byte of the first valid batch that reaches offset `from` and the log start.
 /// Returns `None` if there is none.
 pub fn corrupt(partition: &Partition, from: i64) -> io::Result<Option<Corrupted>> {
-    let from = from.max(recorded_start(&partition.folder).get());
+    let from = from.max(recorded_start(&partition.dir).get());
     let first =
         partition.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
     for segment in partition.segments.iter().skip(first) {
@@ -37,7 +37,7 @@ pub fn corrupt(partition: &Partition, from: i64) -> io::Result<Option<Corrupted>
                 ));
                 ControlFlow::Break(())
             }
-            Piece::Batch(_) | Piece::Damage { .. } | Piece::Room { .. } => {
+            Piece::Batch(_) | Piece::Damage { .. } | Piece::Preallocated { .. } => {
                 ControlFlow::Continue(())
             }
         })?;

@@ -18,13 +18,13 @@ use crate::log::{
     DamageReport, Journal, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage,
     partition_of,
 };
-pub use crate::log::{DataFolder, FolderError};
+pub use crate::log::{DataDir, DataDirError};
 use crate::types::{OrderBy as _, files};
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
 pub use corrupt::{Corrupted, corrupt};
-pub use repair::{Repair, Repaired, repair, repair_data_folder};
+pub use repair::{Repair, Repaired, repair, repair_data_dir};
 pub use scan::{FoundBatch, Piece, scan};
-pub use verify::{Problem, Verified, verify, verify_data_folder};
+pub use verify::{Problem, Verified, verify, verify_data_dir};
 
 /// A partition directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct Partition {
     /// The partition index.
     pub number: i32,
     /// The directory's path.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The segments, in offset order.
     pub segments: Vec<Segment>,
     /// Whether the segments may lack records that a broker would recover from its journal.
@@ -65,10 +65,10 @@ impl Segment {
 /// names it directly.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     let mut found = list_partitions(path)?;
-    let journaled = Journal::unrecovered(&data_folder(path, &found))?;
+    let journaled = Journal::unrecovered(&data_dir(path, &found))?;
     for partition in &mut found {
         partition.is_journaled =
-            partition_of(&partition.folder).is_some_and(|tp| journaled.contains(&tp));
+            partition_of(&partition.dir).is_some_and(|tp| journaled.contains(&tp));
     }
     Ok(found)
 }
@@ -98,8 +98,8 @@ fn list_partitions(path: &Path) -> io::Result<Vec<Partition>> {
             let Some(partition_dir) = partition(&entry.path())? else { continue };
             // A directory such as `backup-2024` only looks like a partition.
             let is_of_log = !partition_dir.segments.is_empty()
-                || partition_dir.folder.join(files::PARTITION_METADATA).exists()
-                || partition_dir.check_whole().is_err();
+                || partition_dir.dir.join(files::PARTITION_METADATA).exists()
+                || partition_dir.check_complete().is_err();
             if is_of_log {
                 found.push(partition_dir);
             }
@@ -113,10 +113,10 @@ impl Partition {
     /// Returns the damage that a broker would find. Returns nothing if only some of the partition's
     /// segments were selected.
     fn audit(&self) -> io::Result<Vec<DamageReport>> {
-        if partition(&self.folder)?.is_none_or(|whole| whole.segments != self.segments) {
+        if partition(&self.dir)?.is_none_or(|whole| whole.segments != self.segments) {
             return Ok(Vec::new());
         }
-        audit(&data_folder(&self.folder, std::slice::from_ref(self)), &self.folder)
+        audit(&data_dir(&self.dir, std::slice::from_ref(self)), &self.dir)
     }
 
     /// Fails if some records may exist only in the journal.
@@ -132,9 +132,9 @@ impl Partition {
 
     /// Fails if some records may exist only in the journal, or in a `.swap` file of an interrupted
     /// Kafka compaction.
-    pub fn check_whole(&self) -> io::Result<()> {
+    pub fn check_complete(&self) -> io::Result<()> {
         self.check_recovered()?;
-        let entries = fs::read_dir(&self.folder)?.collect::<io::Result<Vec<_>>>()?;
+        let entries = fs::read_dir(&self.dir)?.collect::<io::Result<Vec<_>>>()?;
         match entries
             .iter()
             .map(|entry| entry.file_name().to_string_lossy().into_owned())
@@ -165,16 +165,16 @@ pub fn awaiting_repair(data: &Path) -> Vec<String> {
 }
 
 /// Returns the data directory that contains `path`, given the result of [`partitions`] for it.
-pub fn data_folder(path: &Path, partitions: &[Partition]) -> PathBuf {
+pub fn data_dir(path: &Path, partitions: &[Partition]) -> PathBuf {
     match partitions.first() {
-        Some(partition_dir) if partition_dir.folder != path && !path.is_file() => path.to_owned(),
+        Some(partition_dir) if partition_dir.dir != path && !path.is_file() => path.to_owned(),
         Some(partition_dir) => {
             // A symlink may point out of a data directory to another disk, or into a data directory
             // from elsewhere.
-            let parents = absolute_paths(&partition_dir.folder)
+            let parents = absolute_paths(&partition_dir.dir)
                 .into_iter()
                 .filter_map(|dir| Some(dir.parent()?.to_owned()));
-            parents.min_by_key(|parent| !DataFolder::is_data_dir(parent)).unwrap_or_default()
+            parents.min_by_key(|parent| !DataDir::is_data_dir(parent)).unwrap_or_default()
         }
         None => path.to_owned(),
     }
@@ -203,7 +203,7 @@ fn unnamed_partition(dir: &Path) -> Partition {
         topic: name.clone(),
         name,
         number: 0,
-        folder: dir.to_owned(),
+        dir: dir.to_owned(),
         segments: Vec::new(),
         is_journaled: false,
     }
@@ -246,14 +246,7 @@ fn partition(dir: &Path) -> io::Result<Option<Partition>> {
         }
     }
     segments.order_by_key(|segment| segment.base);
-    Ok(Some(Partition {
-        name,
-        topic,
-        number,
-        folder: dir.to_owned(),
-        segments,
-        is_journaled: false,
-    }))
+    Ok(Some(Partition { name, topic, number, dir: dir.to_owned(), segments, is_journaled: false }))
 }
 
 /// Parses the base offset in the name of a `.log` file.

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 
 use super::aborted::Aborted;
 use super::scan::{Piece, scan_before};
-use super::verify::{Problem, verify, verify_data_folder};
+use super::verify::{Problem, verify, verify_data_dir};
 use super::{Partition, Segment, base_of};
 use crate::log::{DamageReport, MANIFEST, accept_loss, allow_gaps, empty_batch};
-use crate::os::{replace_file, sync_folder};
+use crate::os::{replace_file, sync_dir};
 use crate::types::files::{LEADER_EPOCHS, META};
 use crate::types::{Offset, OrderBy as _};
 
@@ -76,8 +76,8 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             for index in &segment_indexes {
                 fs::remove_file(index)?;
             }
-            allow_gaps(&partition.folder).map_err(io::Error::other)?;
-            sync_folder(&partition.folder)?;
+            allow_gaps(&partition.dir).map_err(io::Error::other)?;
+            sync_dir(&partition.dir)?;
             rewrite(&segment.path, &good, &bad)?;
         }
         indexes.extend(segment_indexes);
@@ -87,11 +87,11 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     if !dry && !changed.is_empty() {
         fill_tail(partition, &changed)?;
         // Last, so that a broker still sees the damage after an interrupted repair.
-        accept_loss(&partition.folder, &changed)?;
+        accept_loss(&partition.dir, &changed)?;
     }
     let left = remove_invalid_files(partition, indexes, dry, &mut done)?;
     if !dry && !done.is_empty() {
-        sync_folder(&partition.folder)?;
+        sync_dir(&partition.dir)?;
     }
     Ok(Repaired { done, left })
 }
@@ -113,12 +113,12 @@ fn check_covers(partition: &Partition, unmarked: &[Aborted]) -> io::Result<()> {
     let start_of = |partition: &Partition| partition.segments.first().map(|segment| segment.base);
     let start = start_of(partition);
     if unmarked.iter().any(|aborted| Some(aborted.first) < start)
-        && super::partition(&partition.folder)?.is_some_and(|whole| start_of(&whole) < start)
+        && super::partition(&partition.dir)?.is_some_and(|whole| start_of(&whole) < start)
     {
         let why = format!(
             "an aborted transaction has lost its marker and has records in earlier segments: \
              repair the whole partition directory {}",
-            partition.folder.display()
+            partition.dir.display()
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
@@ -147,7 +147,7 @@ fn good_and_bad_ranges(
         Piece::Damage { position, bytes_len, .. } => {
             bad.push(ByteRange { position: *position, bytes_len: *bytes_len });
         }
-        Piece::Room { .. } => {}
+        Piece::Preallocated { .. } => {}
     })?;
     Ok((good, bad))
 }
@@ -195,7 +195,7 @@ fn remove_invalid_files(
                 if !dry
                     && let Some(base) = base_of(&file.with_extension("log")).and_then(Offset::new)
                 {
-                    accept_loss(&partition.folder, &[base])?;
+                    accept_loss(&partition.dir, &[base])?;
                 }
                 for path in [file.with_extension("index"), file] {
                     if path.exists() {
@@ -224,8 +224,8 @@ fn remove_invalid_files(
 
 /// Deletes the damaged checkpoints of a data directory, or with `dry` only reports them. A broker
 /// starts without them.
-pub fn repair_data_folder(data: &Path, dry: bool) -> io::Result<Repaired> {
-    let (left, checkpoints): (Vec<_>, Vec<_>) = verify_data_folder(data)
+pub fn repair_data_dir(data: &Path, dry: bool) -> io::Result<Repaired> {
+    let (left, checkpoints): (Vec<_>, Vec<_>) = verify_data_dir(data)
         .map_err(io::Error::other)?
         .into_iter()
         .partition(|it| it.file.ends_with(META) || it.file.is_dir());
@@ -292,7 +292,7 @@ fn fill_tail(partition: &Partition, changed: &[Offset]) -> io::Result<()> {
         return Ok(());
     };
     let mut file = File::options().append(true).open(&before.path)?;
-    file.write_all(&empty_batch(&partition.folder, lost)?)?;
+    file.write_all(&empty_batch(&partition.dir, lost)?)?;
     file.sync_all()
 }
 
@@ -319,7 +319,7 @@ fn without_marker(partition: &Partition, damaged: &[DamageReport]) -> io::Result
                 end = batch.header().last_offset().saturating_add(1);
             }
             Piece::Damage { .. } => is_in_damage = true,
-            Piece::Room { .. } => {}
+            Piece::Preallocated { .. } => {}
         })?;
         is_in_damage |=
             damaged.iter().any(|damage| damage.file == segment.path && damage.offsets.is_some());

@@ -13,7 +13,7 @@ use crate::log::{gaps_end, is_too_far};
 use crate::types::{Offset, limits};
 use crate::wire::records::{
     BatchEndFinder, BatchHeader, BatchView, Compression, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Record,
-    RecordError, ends_amid_field, is_old_message,
+    RecordError, ends_inside_field, is_old_message,
 };
 
 /// The size of one read.
@@ -37,7 +37,7 @@ pub enum Piece<'a> {
         at_end: bool,
     },
     /// Zeros up to the end of the file, which is space preallocated for appends.
-    Room {
+    Preallocated {
         /// The position of the first byte.
         position: u64,
         /// The number of bytes.
@@ -64,7 +64,7 @@ impl FoundBatch<'_> {
         &self,
         mut visit: impl FnMut(i64, i64, &Record<'_>) -> ControlFlow<()>,
     ) -> Result<(), RecordError> {
-        let unpacked = self.view.unpack(limits::UNCOMPRESSED_BYTES_MAX)?;
+        let unpacked = self.view.decompress(limits::UNCOMPRESSED_BYTES_MAX)?;
         for record in unpacked.records() {
             let record = record?;
             if visit(unpacked.offset_of(&record), unpacked.timestamp_of(&record), &record)
@@ -112,7 +112,7 @@ pub fn scan(path: &Path, mut visit: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -
                 let bytes_len = end.unwrap_or(bytes.file_len) - position;
                 let is_room = end.is_none() && bytes.is_zero(position)?;
                 let piece = if is_room {
-                    Piece::Room { position, bytes_len }
+                    Piece::Preallocated { position, bytes_len }
                 } else {
                     Piece::Damage { position, bytes_len, why, at_end: end.is_none() }
                 };
@@ -136,7 +136,7 @@ pub fn scan_before(
     let mut end = super::base_of(path);
     scan(path, |piece| {
         match *piece {
-            Piece::Room { position, bytes_len } if next.is_some() && next != end => {
+            Piece::Preallocated { position, bytes_len } if next.is_some() && next != end => {
                 visit(&Piece::Damage {
                     position,
                     bytes_len,
@@ -288,7 +288,7 @@ fn next_batch(
     }
     let before =
         bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?;
-    if !ends_amid_field(before.get(HEADER_LEN..).unwrap_or_default(), damaged.records_count) {
+    if !ends_inside_field(before.get(HEADER_LEN..).unwrap_or_default(), damaged.records_count) {
         return Ok(Some(first));
     }
 
@@ -311,7 +311,7 @@ fn proven_end(bytes: &mut BufferedFile, position: u64, inner: u64) -> io::Result
     let damaged = BatchHeader::read(header);
     let end_by = |length: u32| position + PREFIX_LEN as u64 + u64::from(length);
     // Usually the damage is in the records, and the next batch starts at the stated end.
-    let stated_end = end_by(suspect.said_len);
+    let stated_end = end_by(suspect.declared_len);
     if stated_end <= inner
         && let (Ok(damaged), Ok(next)) =
             (damaged, BatchHeader::read(bytes.at(stated_end, HEADER_LEN)?))
@@ -321,7 +321,7 @@ fn proven_end(bytes: &mut BufferedFile, position: u64, inner: u64) -> io::Result
     }
 
     let ends: BTreeSet<u64> = (0..u32::BITS)
-        .map(|bit| end_by(suspect.said_len ^ (1 << bit)))
+        .map(|bit| end_by(suspect.declared_len ^ (1 << bit)))
         .chain([stated_end])
         .collect();
     let mut read_to = position + HEADER_LEN as u64;
@@ -503,7 +503,7 @@ mod tests {
                 Piece::Damage { bytes_len, at_end, .. } => {
                     format!("damage {bytes_len}{}", if *at_end { " at end" } else { "" })
                 }
-                Piece::Room { bytes_len, .. } => format!("room {bytes_len}"),
+                Piece::Preallocated { bytes_len, .. } => format!("room {bytes_len}"),
             });
             ControlFlow::Continue(())
         });

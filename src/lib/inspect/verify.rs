@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use super::aborted::{Aborted, Transactions};
 use super::scan::{Piece, scan_before};
 use super::{Partition, Segment};
-use crate::log::{FolderError, audit_data_folder, is_exchanging};
-use crate::os::FolderDisk;
+use crate::log::{DataDirError, audit_data_dir, is_exchanging};
+use crate::os::DirDisk;
 use crate::raft::{Quorum, QuorumConfig, RaftError};
 use crate::types::files::{LEADER_EPOCHS, QUORUM};
 use crate::types::{BrokerId, Offset};
@@ -60,7 +60,7 @@ struct BatchSummary {
 
 /// Reads and verifies all files of a partition.
 pub fn verify(partition: &Partition) -> io::Result<Verified> {
-    partition.check_whole()?;
+    partition.check_complete()?;
     let audited = partition.audit()?;
     let partition = &without_replaced(partition)?;
 
@@ -85,7 +85,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
         }
     }
 
-    verify_epochs(&partition.folder.join(LEADER_EPOCHS), &mut verified)?;
+    verify_epochs(&partition.dir.join(LEADER_EPOCHS), &mut verified)?;
     for damage in audited {
         if verified.problems.iter().all(|known| known.file != damage.file) {
             verified.problems.push(Problem {
@@ -100,27 +100,27 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
 
 /// Verifies the checkpoints, the metadata log and `meta.properties` of a data directory. A file
 /// from a newer klog version is an error instead of a [`Problem`].
-pub fn verify_data_folder(data: &Path) -> Result<Vec<Problem>, FolderError> {
+pub fn verify_data_dir(data: &Path) -> Result<Vec<Problem>, DataDirError> {
     let problem = |error| match error {
-        FolderError::Malformed { path, what } => {
+        DataDirError::Malformed { path, what } => {
             Ok(Problem { file: path, position: None, what: format!("not a valid {what}") })
         }
-        FolderError::Io { .. } | FolderError::Locked { .. } | FolderError::NoMaps { .. } => {
+        DataDirError::Io { .. } | DataDirError::Locked { .. } | DataDirError::NoMaps { .. } => {
             Err(error)
         }
     };
-    audit_data_folder(data)
+    audit_data_dir(data)
         .into_iter()
         .map(problem)
         .chain(verify_metadata_log(data.join(QUORUM)))
         .collect()
 }
 
-fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
+fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, DataDirError>> {
     if !path.is_dir() {
         return None;
     }
-    let disk = FolderDisk::open(&path).ok()?;
+    let disk = DirDisk::open(&path).ok()?;
     let me = BrokerId::new(0)?;
     let config =
         QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 };
@@ -133,7 +133,7 @@ fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
             Some(Ok(Problem { file: path, position: None, what: error.to_string() }))
         }
         RaftError::Io { error } if error.kind() == io::ErrorKind::Unsupported => {
-            Some(Err(FolderError::Io { path, source: error }))
+            Some(Err(DataDirError::Io { path, source: error }))
         }
         _ => None,
     }
@@ -149,7 +149,7 @@ fn without_replaced(partition: &Partition) -> io::Result<Partition> {
         }
         segments.push(segment.clone());
         let covers =
-            Offset::new(segment.base).is_some_and(|base| is_exchanging(&partition.folder, base));
+            Offset::new(segment.base).is_some_and(|base| is_exchanging(&partition.dir, base));
         if covers && let Some(next) = partition.segments.get(at + 1) {
             scan_before(&segment.path, Some(next.base), |piece| {
                 if let Piece::Batch(batch) = piece {
@@ -198,7 +198,7 @@ fn verify_segment(
             });
         };
         match piece {
-            Piece::Room { .. } => {}
+            Piece::Preallocated { .. } => {}
             Piece::Damage { position, bytes_len, why, at_end } => {
                 let after =
                     if *at_end { "up to the end of the file" } else { "before the next batch" };
@@ -417,7 +417,7 @@ mod tests {
         let mut found = Vec::new();
         crate::log::tests::valid_states::each(|_, dir| {
             let partitions = super::super::partitions(dir).expect("reads");
-            let _ = fs::remove_dir_all(partitions[0].folder.join(crate::log::COMPACTING));
+            let _ = fs::remove_dir_all(partitions[0].dir.join(crate::log::COMPACTING));
             found.extend(verify(&partitions[0]).expect("reads").problems);
         });
         assert!(

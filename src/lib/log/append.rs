@@ -537,7 +537,7 @@ impl Log {
             self.suspect_if_truncated();
         } else if let Some(mut appender) = self.appender.take() {
             // If this fails, the repair drops the tail.
-            let _ = appender.cut_tail();
+            let _ = appender.truncate_tail();
         }
 
         // If the marker file cannot be created, the next roll tries again.
@@ -654,7 +654,7 @@ pub(super) fn marker_of(header: &BatchHeader, bytes: &[u8]) -> Option<Marker> {
     if !header.attributes.is_control() || bytes.len() <= HEADER_LEN {
         return None;
     }
-    let decompressed = BatchView::first(bytes).ok()?.unpack(1 << 10).ok()?;
+    let decompressed = BatchView::first(bytes).ok()?.decompress(1 << 10).ok()?;
     let record = decompressed.records().next()?.ok()?;
     let control = ControlType::from_key(record.key?)?;
     match control {

@@ -32,16 +32,16 @@ use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records;
 
 pub use append::Appended;
-pub use compaction::cleaner::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, LastOfProducer};
+pub use compaction::cleaner::{AbortedRanges, Cleaner, CleanerParams, KeyOffsets, LastOfProducer};
 pub use compaction::job::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub(crate) use compaction::removal_offset::RemovalBounds;
 pub use data_dir::{
-    Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown,
+    Checkpoint, DataDir, DataDirError, FoundPartition, MetaProperties, Offsets, Shutdown,
     partition_of,
 };
 pub use error::{AppendError, LogError, ReadError};
 pub(crate) use integrity::audit::{
-    accept_loss, audit, audit_data_folder, empty_batch, has_recorded_damage, recorded_start,
+    accept_loss, audit, audit_data_dir, empty_batch, has_recorded_damage, recorded_start,
 };
 pub(crate) use integrity::health::{DamageReport, RepairStage};
 pub(crate) use integrity::manifest::MANIFEST;
@@ -62,7 +62,7 @@ pub use recovery::open::{RecoveryParams, is_too_far};
 pub use segment::index::AbortedTxn;
 pub use segment::spare::SpareJob;
 pub(crate) use span::Span;
-pub use validate::{InvalidBatch, ValidBatch, ValidateRules, validate, validate_within};
+pub use validate::{InvalidBatch, ValidBatch, ValidationConfig, validate, validate_within};
 
 use append::AppendBuffer;
 use epochs::Epochs;
@@ -84,9 +84,9 @@ pub struct LogConfig {
 impl LogConfig {
     /// Returns the validation rules for produced batches. `zstd_allowed` depends on the version of
     /// the Produce request.
-    pub fn rules(&self, zstd_allowed: bool) -> ValidateRules {
+    pub fn rules(&self, zstd_allowed: bool) -> ValidationConfig {
         let topic = &self.topic;
-        ValidateRules {
+        ValidationConfig {
             message_bytes_max: topic.max_message_bytes as usize,
             segment_bytes_max: topic.segment_bytes as usize,
             keys_required: topic.compact,

@@ -467,7 +467,7 @@ impl Log {
             segment.health.suspect();
         }
         let decompressed =
-            batch.and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
+            batch.and_then(|batch| batch.decompress(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
 
         for record in decompressed.records() {
             let record = record.map_err(damaged)?;

@@ -12,7 +12,7 @@ use crate::wire::records::{
 
 /// A topic's requirements for produced batches.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ValidateRules {
+pub struct ValidationConfig {
     /// `max.message.bytes`: the maximum stored size of a batch, including its 12-byte prefix.
     pub message_bytes_max: usize,
     /// `segment.bytes`: no batch may be larger than a segment.
@@ -172,7 +172,7 @@ fn allocate(capacity: usize) -> Result<Vec<u8>, InvalidBatch> {
 /// and stamps `now` on a `LogAppendTime` topic. A batch that needs none of that is not copied.
 pub fn validate(
     records: &Bytes,
-    rules: &ValidateRules,
+    rules: &ValidationConfig,
     now: WallMs,
 ) -> Result<ValidBatch, InvalidBatch> {
     let valid = validate_within(records, rules, now, usize::MAX)?;
@@ -187,7 +187,7 @@ const SLOW_COMPRESSION_FACTOR: usize = 64;
 /// that needs no decompression or rebuilding is always validated.
 pub fn validate_within(
     records: &Bytes,
-    rules: &ValidateRules,
+    rules: &ValidationConfig,
     now: WallMs,
     work_bytes_max: usize,
 ) -> Result<Option<ValidBatch>, InvalidBatch> {
@@ -259,7 +259,7 @@ fn decompress_within<'a>(
         _ if work_bytes_max == 0 => return Ok(None),
         _ => limits::FRAME_BYTES_MAX.min(work_bytes_max),
     };
-    match batch.unpack(bytes_max) {
+    match batch.decompress(bytes_max) {
         Ok(decompressed) => Ok(Some(decompressed)),
         Err(RecordError::TooLarge { .. }) if work_bytes_max < limits::FRAME_BYTES_MAX => Ok(None),
         Err(error) => Err(InvalidBatch::Malformed(error)),
@@ -313,7 +313,7 @@ fn next_batch_len(bytes: &[u8]) -> Result<Option<usize>, InvalidBatch> {
     Ok((total <= bytes.len()).then_some(total))
 }
 
-fn check_size(bytes_len: usize, rules: &ValidateRules) -> Result<(), InvalidBatch> {
+fn check_size(bytes_len: usize, rules: &ValidationConfig) -> Result<(), InvalidBatch> {
     if bytes_len > rules.message_bytes_max {
         return Err(InvalidBatch::TooLarge { bytes_len, bytes_max: rules.message_bytes_max });
     }
@@ -350,7 +350,10 @@ fn check_header(header: &BatchHeader) -> Result<(), InvalidBatch> {
     Ok(())
 }
 
-fn source_codec(header: &BatchHeader, rules: &ValidateRules) -> Result<Compression, InvalidBatch> {
+fn source_codec(
+    header: &BatchHeader,
+    rules: &ValidationConfig,
+) -> Result<Compression, InvalidBatch> {
     match header.attributes.compression() {
         Ok(Compression::Zstd) if !rules.zstd_allowed => {
             Err(InvalidBatch::UnsupportedCompression { codec: Compression::Zstd.codec() })
@@ -374,7 +377,7 @@ struct RecordsSummary {
 /// are valid.
 fn skim_records(
     decompressed: &DecompressedBatch<'_>,
-    rules: &ValidateRules,
+    rules: &ValidationConfig,
     now: WallMs,
 ) -> Option<RecordsSummary> {
     let header = decompressed.header();
@@ -397,7 +400,7 @@ fn skim_records(
 
 fn check_records(
     decompressed: &DecompressedBatch<'_>,
-    rules: &ValidateRules,
+    rules: &ValidationConfig,
     now: WallMs,
 ) -> Result<RecordsSummary, InvalidBatch> {
     let mut summary = RecordsSummary { max_timestamp: -1, dense: true };
@@ -431,7 +434,7 @@ fn check_records(
     Ok(summary)
 }
 
-fn timestamp_allowed(timestamp: i64, rules: &ValidateRules, now: WallMs) -> bool {
+fn timestamp_allowed(timestamp: i64, rules: &ValidationConfig, now: WallMs) -> bool {
     let none = timestamp == -1;
     let back = now.0.saturating_sub(timestamp);
     let ahead = timestamp.saturating_sub(now.0);
@@ -474,8 +477,8 @@ mod tests {
     const NOW: WallMs = WallMs(1_700_000_000_000);
     type KeyValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
-    fn rules() -> ValidateRules {
-        ValidateRules {
+    fn rules() -> ValidationConfig {
+        ValidationConfig {
             message_bytes_max: 1 << 20,
             segment_bytes_max: 1 << 30,
             keys_required: false,
@@ -505,7 +508,7 @@ mod tests {
     /// Validates a batch of two records after applying `corrupt` and recomputing the CRC.
     fn check(
         corrupt: impl FnOnce(&mut Vec<u8>),
-        rules: &ValidateRules,
+        rules: &ValidationConfig,
     ) -> Result<ValidBatch, InvalidBatch> {
         let mut bytes = two(Compression::None);
         corrupt(&mut bytes);
@@ -581,17 +584,17 @@ mod tests {
     #[test]
     fn errors_name_the_exceeded_limit() {
         let len = two(Compression::None).len();
-        let small = ValidateRules { message_bytes_max: len - 1, ..rules() };
+        let small = ValidationConfig { message_bytes_max: len - 1, ..rules() };
         assert_eq!(
             check(|_| (), &small).map(|_| ()),
             Err(InvalidBatch::TooLarge { bytes_len: len, bytes_max: len - 1 })
         );
-        let segment = ValidateRules { segment_bytes_max: len - 1, ..rules() };
+        let segment = ValidationConfig { segment_bytes_max: len - 1, ..rules() };
         assert_eq!(
             check(|_| (), &segment).map(|_| ()),
             Err(InvalidBatch::LargerThanSegment { bytes_len: len, bytes_max: len - 1 })
         );
-        let old = ValidateRules { zstd_allowed: false, ..rules() };
+        let old = ValidationConfig { zstd_allowed: false, ..rules() };
         let zstd = validate(&two(Compression::Zstd).into(), &old, NOW).map(|_| ());
         assert_eq!(zstd, Err(InvalidBatch::UnsupportedCompression { codec: 4 }));
     }
@@ -602,7 +605,7 @@ mod tests {
             Compression::Gzip,
             &[(Some(b""), None), (None, None), (Some(b"k"), None), (None, None)],
         ));
-        let compacted = ValidateRules { keys_required: true, ..rules() };
+        let compacted = ValidationConfig { keys_required: true, ..rules() };
         assert_eq!(
             validate(&bytes, &compacted, NOW).map(|_| ()),
             Err(InvalidBatch::NullKeys { indexes: vec![1, 3] })
@@ -614,12 +617,12 @@ mod tests {
     fn error_names_a_bounded_number_of_records() {
         let bytes =
             Bytes::from(batch(Compression::Zstd, &vec![(None, None); 3 * REPORTED_RECORDS_MAX]));
-        let compacted = ValidateRules { keys_required: true, ..rules() };
+        let compacted = ValidationConfig { keys_required: true, ..rules() };
         let Err(InvalidBatch::NullKeys { indexes }) = validate(&bytes, &compacted, NOW) else {
             panic!("it has no keys")
         };
         assert!(indexes.into_iter().eq(0..REPORTED_RECORDS_MAX as i32));
-        let old = ValidateRules { timestamp_after_ms_max: -(1 << 40), ..rules() };
+        let old = ValidationConfig { timestamp_after_ms_max: -(1 << 40), ..rules() };
         let Err(InvalidBatch::Timestamps { indexes }) = validate(&bytes, &old, NOW) else {
             panic!("the timestamps are in the future")
         };
@@ -629,7 +632,7 @@ mod tests {
     #[test]
     fn timestamps_have_bounds() {
         let narrow =
-            ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 0, ..rules() };
+            ValidationConfig { timestamp_before_ms_max: 10, timestamp_after_ms_max: 0, ..rules() };
         assert_eq!(
             check(|_| (), &narrow).map(|_| ()),
             Err(InvalidBatch::Timestamps { indexes: vec![1] })
@@ -643,7 +646,7 @@ mod tests {
     #[test]
     fn out_of_bounds_timestamp_is_found_at_any_index() {
         let narrow =
-            ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() };
+            ValidationConfig { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() };
         let now = WallMs(100);
         for (times, is_good) in [
             ([100, 110, 90], true),
@@ -668,7 +671,8 @@ mod tests {
     #[test]
     fn validation_stops_at_the_work_limit() {
         let is_done = |source, target: Option<Compression>, work_bytes_max| {
-            let topic = ValidateRules { compression: target.map(|codec| (codec, None)), ..rules() };
+            let topic =
+                ValidationConfig { compression: target.map(|codec| (codec, None)), ..rules() };
             validate_within(&two(source).into(), &topic, NOW, work_bytes_max)
                 .expect("good")
                 .is_some()
@@ -697,7 +701,7 @@ mod tests {
 
     #[test]
     fn append_time_is_stamped_and_never_taken_from_a_client() {
-        let topic = ValidateRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
+        let topic = ValidationConfig { timestamp_type: TimestampType::LogAppendTime, ..rules() };
         let later = WallMs(NOW.0 + 50);
         let valid = validate(&two(Compression::Lz4).into(), &topic, later).expect("good");
         assert_eq!((valid.append_time, valid.header.max_timestamp), (Some(later), later.0));
@@ -722,8 +726,10 @@ mod tests {
         header.set_last_offset_delta(1);
         header.recompute_crc();
         let valid = validate(&bytes.into(), &rules(), NOW).expect("corrected");
-        let decompressed =
-            BatchView::first(&valid.bytes).expect("a batch").unpack(1 << 20).expect("decompresses");
+        let decompressed = BatchView::first(&valid.bytes)
+            .expect("a batch")
+            .decompress(1 << 20)
+            .expect("decompresses");
         let deltas: Vec<i32> =
             decompressed.records().map(|record| record.expect("a record").offset_delta).collect();
         assert_eq!(deltas, [0, 1]);
@@ -732,12 +738,12 @@ mod tests {
     #[test]
     fn topic_may_choose_the_codec() {
         for target in Compression::ALL {
-            let topic = ValidateRules { compression: Some((target, None)), ..rules() };
+            let topic = ValidationConfig { compression: Some((target, None)), ..rules() };
             let valid = validate(&two(Compression::Snappy).into(), &topic, NOW).expect("good");
             assert_eq!(valid.header.attributes.compression(), Ok(target));
             let view = BatchView::first(&valid.bytes).expect("a batch");
             view.check_crc().expect("with its checksum");
-            let decompressed = view.unpack(1 << 20).expect("decompresses");
+            let decompressed = view.decompress(1 << 20).expect("decompresses");
             let records: Vec<_> =
                 decompressed.records().map(|record| record.expect("a record")).collect();
             assert_eq!(records.len(), 2);

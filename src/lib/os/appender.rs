@@ -309,7 +309,7 @@ impl Appender {
     }
 
     /// Returns whether the file may be longer than [`Appender::end`], so that
-    /// [`Appender::cut_tail`] has work to do.
+    /// [`Appender::truncate_tail`] has work to do.
     pub fn has_tail(&self) -> bool {
         self.file.bytes_len().ok() != Some(self.end)
     }
@@ -362,7 +362,7 @@ impl Appender {
         if let Err(error) = written {
             // A complete but unacknowledged batch may now follow `end`, so remove it. If that fails
             // too, the next append overwrites it.
-            let _ = self.cut_tail();
+            let _ = self.truncate_tail();
             return Err(error);
         }
         self.end = end;
@@ -469,7 +469,7 @@ impl Appender {
             while !rest.is_empty() {
                 let Some(copied) = self.window_at(at)?.put(at, rest) else {
                     self.was_truncated = true;
-                    self.cut_tail()?;
+                    self.truncate_tail()?;
                     return self.append_pwrite(
                         parts,
                         self.end + parts.iter().map(|part| part.len() as u64).sum::<u64>(),
@@ -552,11 +552,11 @@ impl Appender {
 
     /// Releases the windows and frees the preallocated tail. Later appends start as on a newly
     /// opened file.
-    pub fn cut_tail(&mut self) -> io::Result<()> {
+    pub fn truncate_tail(&mut self) -> io::Result<()> {
         self.cut_tail_by(u64::MAX).map(drop)
     }
 
-    /// Like [`Appender::cut_tail`], but frees only as much as is quick to free. Returns whether the
+    /// Like [`Appender::truncate_tail`], but frees only as much as is quick to free. Returns whether the
     /// whole tail is gone.
     pub fn shorten_tail(&mut self) -> io::Result<bool> {
         self.cut_tail_by(TAIL_STEP_BYTES)
@@ -589,7 +589,7 @@ impl Appender {
     /// compaction gap. With the length persisted they show as zeros. This works only on ext4. XFS
     /// and btrfs would need a sync.
     pub fn seal(&mut self) -> io::Result<()> {
-        self.cut_tail()?;
+        self.truncate_tail()?;
         let Some(last) = self.end.checked_sub(1) else { return Ok(()) };
         // Allocating the last byte makes ext4 journal the length now instead of at writeback.
         match sys::allocate_or_write(&self.file.file, last..self.end) {

@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::durable::{is_out_of_files, replace, sync_folder};
+use super::durable::{is_out_of_files, replace, sync_dir};
 use super::make_private;
 use super::sys::{self, FileLength};
 use crate::host;
@@ -31,7 +31,7 @@ pub trait Disk {
 
 /// A [`Disk`] on a real directory.
 #[derive(Debug)]
-pub struct FolderDisk {
+pub struct DirDisk {
     dir: PathBuf,
     open: BTreeMap<String, OpenFile>,
 }
@@ -43,15 +43,15 @@ struct OpenFile {
     name_is_new: bool,
 }
 
-impl FolderDisk {
+impl DirDisk {
     /// Opens the directory. A new one is accessible only to its owner, because the metadata
     /// includes credentials.
-    pub fn open(dir: &Path) -> io::Result<FolderDisk> {
+    pub fn open(dir: &Path) -> io::Result<DirDisk> {
         let is_new = make_private(dir)?;
         if is_new && let Some(parent) = dir.parent() {
-            sync_folder(parent)?;
+            sync_dir(parent)?;
         }
-        Ok(FolderDisk { dir: dir.to_owned(), open: BTreeMap::new() })
+        Ok(DirDisk { dir: dir.to_owned(), open: BTreeMap::new() })
     }
 
     fn file(&mut self, name: &str) -> io::Result<&mut OpenFile> {
@@ -93,7 +93,7 @@ fn allocate_ahead(file: &File) -> io::Result<()> {
     sys::allocate(file, from..from + 2 * AHEAD_BYTES, FileLength::Keep)
 }
 
-impl Disk for FolderDisk {
+impl Disk for DirDisk {
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match fs::read(self.dir.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -117,7 +117,7 @@ impl Disk for FolderDisk {
         let open = self.file(name)?;
         host::disk::sync_data(&open.file)?;
         if std::mem::take(&mut open.name_is_new) {
-            retry_if_out_of_files(|| sync_folder(&self.dir))?;
+            retry_if_out_of_files(|| sync_dir(&self.dir))?;
         }
         Ok(())
     }
@@ -127,7 +127,7 @@ impl Disk for FolderDisk {
         let is_appended_to = self.open.remove(name).is_some();
         // Hide the error's kind: a "disk full" error would tell the caller that nothing has
         // changed.
-        retry_if_out_of_files(|| sync_folder(&self.dir)).map_err(io::Error::other)?;
+        retry_if_out_of_files(|| sync_dir(&self.dir)).map_err(io::Error::other)?;
         if is_appended_to {
             // Reclaim the space of the old file now, before something else takes it.
             if let Ok(open) = self.file(name) {
@@ -156,7 +156,7 @@ mod tests {
     fn files_survive_reopening() {
         let dir = tempfile::tempdir().expect("a directory");
         let inner = dir.path().join("raft");
-        let mut disk = FolderDisk::open(&inner).expect("opens");
+        let mut disk = DirDisk::open(&inner).expect("opens");
         assert_eq!(disk.read("a").expect("reads"), None);
         disk.append("a", b"one").expect("writes");
         disk.append("a", b"two").expect("writes");
@@ -175,7 +175,7 @@ mod tests {
         );
         disk.sync("a").expect("syncs");
         drop(disk);
-        let mut disk = FolderDisk::open(&inner).expect("opens");
+        let mut disk = DirDisk::open(&inner).expect("opens");
         assert_eq!(disk.read("a").expect("reads").as_deref(), Some(&b"newer"[..]));
     }
 }

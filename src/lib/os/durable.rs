@@ -19,7 +19,7 @@ use crate::host;
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, true)?;
     match path.parent() {
-        Some(dir) => sync_folder(dir),
+        Some(dir) => sync_dir(dir),
         None => Ok(()),
     }
 }
@@ -122,7 +122,7 @@ pub fn is_unsupported(error: &io::Error) -> bool {
 
 /// Syncs a directory, which makes created, renamed and removed entries durable. It does nothing on
 /// shared or network file systems that do not support this.
-pub fn sync_folder(path: &Path) -> io::Result<()> {
+pub fn sync_dir(path: &Path) -> io::Result<()> {
     match host::disk::sync_all(&File::open(path)?) {
         Err(error) if is_unsupported(&error) => Ok(()),
         synced => synced,
@@ -181,7 +181,7 @@ impl LockFile {
 
     /// Locks a directory, which unlike a lock file is not at risk of being deleted as stale. On
     /// file systems without directory locks, such as NFS, it succeeds without locking.
-    pub fn take_folder(path: &Path) -> io::Result<Option<LockFile>> {
+    pub fn lock_dir(path: &Path) -> io::Result<Option<LockFile>> {
         let dir = File::open(path)?;
         let is_held = matches!(dir.try_lock(), Err(fs::TryLockError::WouldBlock));
         Ok((!is_held).then_some(LockFile { file: dir }))
@@ -255,10 +255,10 @@ mod tests {
     #[test]
     fn dropping_releases_a_lock_that_a_forked_child_shares() {
         let directory = tempfile::tempdir().expect("a directory");
-        let held = LockFile::take_folder(directory.path()).expect("opens").expect("is free");
+        let held = LockFile::lock_dir(directory.path()).expect("opens").expect("is free");
         let _inherited = held.file.try_clone().expect("duplicates");
         drop(held);
-        assert!(LockFile::take_folder(directory.path()).expect("opens").is_some());
+        assert!(LockFile::lock_dir(directory.path()).expect("opens").is_some());
     }
 
     #[cfg(target_os = "linux")]

@@ -33,7 +33,7 @@ impl PrivateMemory {
     /// glibc by itself frees only the end of a heap, so after a burst one small allocation can pin
     /// everything before it. A trim takes a few milliseconds, during which allocations may block.
     /// Otherwise the call takes microseconds.
-    pub fn give_back(&mut self) -> io::Result<()> {
+    pub fn release_free_pages(&mut self) -> io::Result<()> {
         let bytes = private_bytes()?;
         self.checks_count += 1;
         if bytes >= self.bytes_before + TRIM_GROWTH_BYTES_MIN.max(self.bytes_before / 8)
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn free_pages_between_live_allocations_are_released() {
-        let check = |memory: &mut PrivateMemory| memory.give_back().expect("trims");
+        let check = |memory: &mut PrivateMemory| memory.release_free_pages().expect("trims");
         assert_released(|_| (), check);
         // The memory is freed only after the check that saw the growth.
         assert_released(check, |memory| (0..CHECKS_PER_TRIM_MAX).for_each(|_| check(memory)));

@@ -26,10 +26,10 @@ pub use bind::{
     Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
 };
 pub use budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
-pub use disk::{Disk, FolderDisk};
+pub use disk::{DirDisk, Disk};
 pub use durable::{
     DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,
-    is_unsupported, is_unwritable, read_optional, remove_tree, replace_file, sync_all, sync_folder,
+    is_unsupported, is_unwritable, read_optional, remove_tree, replace_file, sync_all, sync_dir,
     write_file,
 };
 pub use file::{
@@ -44,5 +44,6 @@ pub use permissions::{check_not_planted, make_private};
 pub use preallocate::FullLen;
 #[doc(inline)]
 pub use sys::{
-    accept_unpaced, boot_id, end_with_us, listen_again, mount_id, stop_listening, unsent_bytes,
+    accept_unpaced, boot_id, listen_again, mount_id, stop_listening, terminate_with_parent,
+    unsent_bytes,
 };

@@ -53,7 +53,7 @@ impl Written {
 pub enum WriteError {
     /// This broker is not the leader, or the ISR is too small.
     #[error(transparent)]
-    Refused(#[from] ReplicaError),
+    Rejected(#[from] ReplicaError),
     /// The log rejected the batch or could not write it.
     #[error(transparent)]
     Append(#[from] AppendError),

@@ -32,7 +32,7 @@ pub enum LeaderFetchResult<'a> {
     },
     /// The fetch offset is outside the leader's log.
     OutOfRange,
-    /// The result of the ListOffsets requests that [`FetcherAction::AskRange`] calls for.
+    /// The result of the ListOffsets requests that [`FetcherAction::ListOffsets`] calls for.
     Range {
         /// The leader's log start offset.
         start: Offset,
@@ -51,27 +51,27 @@ pub enum FetcherAction {
     /// The response was stale and changed nothing.
     Ignored,
     /// Fetch from the new log end offset.
-    AskOn,
+    Fetch,
     /// Checkpoint the recovery point and high watermark, which moved back, then fetch.
-    NoteRecoveryPoint,
+    CheckpointRecoveryPoint,
     /// Checkpoint the log start offset, then fetch. The fetch reports it, and the leader then
     /// acknowledges DeleteRecords.
-    NoteStart,
+    CheckpointLogStart,
     /// Request the leader's log start and end offsets.
-    AskRange,
+    ListOffsets,
     /// Back off, then fetch.
-    Rest,
+    BackOff,
 }
 
 /// Why a follower could not apply a response.
 #[derive(Debug, thiserror::Error)]
-pub enum CopyError {
+pub enum ReplicaFetchError {
     /// The append failed.
     #[error(transparent)]
     Append(#[from] AppendError),
     /// The truncation failed.
     #[error(transparent)]
-    Cut(#[from] LogError),
+    Truncate(#[from] LogError),
     /// The partition was closed or deleted, or has failed.
     #[error("the partition is no longer available on this broker")]
     Gone,
@@ -96,8 +96,8 @@ impl<O: Observer> Driver<O> {
         compaction: Option<LeaderCompaction>,
         tick: Tick,
         now: WallMs,
-    ) -> Result<(FetcherAction, AppendJobs), CopyError> {
-        let log = self.log.as_ref().ok_or(CopyError::Gone)?;
+    ) -> Result<(FetcherAction, AppendJobs), ReplicaFetchError> {
+        let log = self.log.as_ref().ok_or(ReplicaFetchError::Gone)?;
         let high_watermark = self.replica.high_watermark();
         let start = log.start();
         let end = log.end();
@@ -106,34 +106,34 @@ impl<O: Observer> Driver<O> {
             self.copy_committed_tail(request.leader_epoch, from);
         }
 
-        let log = self.log.as_mut().ok_or(CopyError::Gone)?;
+        let log = self.log.as_mut().ok_or(ReplicaFetchError::Gone)?;
         let without_jobs = |next| Ok((next, AppendJobs::default()));
         let recovery_point_fell = match action {
             FollowerAction::Nothing => return without_jobs(FetcherAction::Ignored),
-            FollowerAction::AskRange => return without_jobs(FetcherAction::AskRange),
-            FollowerAction::Rest => return without_jobs(FetcherAction::Rest),
+            FollowerAction::ListOffsets => return without_jobs(FetcherAction::ListOffsets),
+            FollowerAction::BackOff => return without_jobs(FetcherAction::BackOff),
             FollowerAction::Append => {
                 let LeaderFetchResult::Records { batches, high_watermark, log_start } = response
                 else {
                     return without_jobs(FetcherAction::Ignored);
                 };
                 let jobs = self.append_fetched(request, batches, tick, now)?;
-                self.step(tick, Event::Learned { high_watermark, start: log_start });
+                self.step(tick, Event::LeaderOffsets { high_watermark, start: log_start });
                 return Ok((self.continue_fetching(start), jobs));
             }
             #[cfg(test)]
-            FollowerAction::CutTo(_) if DriverBug::TruncationSkipped.is_planted() => Ok(false),
+            FollowerAction::TruncateTo(_) if DriverBug::TruncationSkipped.is_planted() => Ok(false),
             #[cfg(test)]
-            FollowerAction::CutTo(_) if DriverBug::TruncatedToHighWatermark.is_planted() => {
+            FollowerAction::TruncateTo(_) if DriverBug::TruncatedToHighWatermark.is_planted() => {
                 log.truncate_to(high_watermark, now)
             }
-            FollowerAction::CutTo(to) => log.truncate_to(to, now),
-            FollowerAction::CopyAnew(_) => log.truncate_fully_and_start_at(start, now),
+            FollowerAction::TruncateTo(to) => log.truncate_to(to, now),
+            FollowerAction::TruncateFully(_) => log.truncate_fully_and_start_at(start, now),
             FollowerAction::StartAt(at) => log.truncate_fully_and_start_at(at, now),
         };
 
         // Records below the divergence point are fetched again, so they are not reported as lost.
-        let lost_from = if let FollowerAction::CopyAnew(diverges_at) = action {
+        let lost_from = if let FollowerAction::TruncateFully(diverges_at) = action {
             diverges_at
         } else {
             log.end()
@@ -151,7 +151,7 @@ impl<O: Observer> Driver<O> {
         let needs_checkpoint =
             recovery_point_fell? || self.replica.high_watermark() < high_watermark;
         without_jobs(if needs_checkpoint {
-            FetcherAction::NoteRecoveryPoint
+            FetcherAction::CheckpointRecoveryPoint
         } else {
             self.continue_fetching(start)
         })
@@ -164,8 +164,8 @@ impl<O: Observer> Driver<O> {
         request: &FollowerFetch,
         response: LeaderFetchResult<'_>,
         compaction: Option<LeaderCompaction>,
-    ) -> Result<FollowerAction, CopyError> {
-        let log = self.log.as_ref().ok_or(CopyError::Gone)?;
+    ) -> Result<FollowerAction, ReplicaFetchError> {
+        let log = self.log.as_ref().ok_or(ReplicaFetchError::Gone)?;
         let end = log.end();
         let local = FollowerLog {
             start: log.start(),
@@ -214,26 +214,26 @@ impl<O: Observer> Driver<O> {
         &mut self,
         epoch: LeaderEpoch,
         leader: LeaderCompaction,
-    ) -> Result<FollowerAction, CopyError> {
+    ) -> Result<FollowerAction, ReplicaFetchError> {
         let is_stale = self.is_stale(epoch, leader);
         if is_stale && self.replica.is_in_sync() {
             // A replica that may be elected is never emptied. It lacks committed records, so its
             // leader will remove it from the ISR.
-            return Ok(FollowerAction::Rest);
+            return Ok(FollowerAction::BackOff);
         }
 
         let copy = match &mut self.log {
             Some(log) if is_stale => log.keep_stale_copy().map(Some),
             Some(_) => self.follow_compaction(epoch, leader).map(|()| None),
-            None => return Err(CopyError::Gone),
+            None => return Err(ReplicaFetchError::Gone),
         };
-        let log = self.log.as_ref().ok_or(CopyError::Gone)?;
+        let log = self.log.as_ref().ok_or(ReplicaFetchError::Gone)?;
         if let Err(LogError::Io { source, .. }) = &copy {
             self.observer.report(log.tp(), StorageEvent::ReplicationFailed(source));
         }
         let Some(copy) = copy? else { return Ok(FollowerAction::Append) };
         self.observer.report(log.tp(), StorageEvent::Stale { copy });
-        Ok(FollowerAction::CopyAnew(log.end()))
+        Ok(FollowerAction::TruncateFully(log.end()))
     }
 
     /// Appends the leader's batches. The replica learns the new log end offset even if only some of
@@ -244,8 +244,8 @@ impl<O: Observer> Driver<O> {
         batches: &[u8],
         tick: Tick,
         now: WallMs,
-    ) -> Result<AppendJobs, CopyError> {
-        let log = self.log.as_mut().ok_or(CopyError::Gone)?;
+    ) -> Result<AppendJobs, ReplicaFetchError> {
+        let log = self.log.as_mut().ok_or(ReplicaFetchError::Gone)?;
         let segments_count = log.segments_count();
         let appended = log.append_as_follower(batches, request.leader_epoch, now);
         let end = log.end();
@@ -273,16 +273,16 @@ impl<O: Observer> Driver<O> {
         if let Some(LogError::Io { source, .. }) = error {
             self.observer.report(log.tp(), StorageEvent::ReplicationFailed(source));
         }
-        self.step(tick, Event::Cut { start: log.start(), end: log.end() });
+        self.step(tick, Event::Truncated { start: log.start(), end: log.end() });
     }
 
     /// A new log start offset needs a checkpoint: it may lie inside a batch, so segment names do
     /// not record it.
     fn continue_fetching(&self, previous_start: Offset) -> FetcherAction {
         if self.log.as_ref().is_some_and(|log| log.start() > previous_start) {
-            FetcherAction::NoteStart
+            FetcherAction::CheckpointLogStart
         } else {
-            FetcherAction::AskOn
+            FetcherAction::Fetch
         }
     }
 }
@@ -294,15 +294,15 @@ fn diverges_from(
     high_watermark: Offset,
 ) -> Option<Offset> {
     match (action, response) {
-        (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => Some(from),
+        (FollowerAction::TruncateTo(from) | FollowerAction::TruncateFully(from), _) => Some(from),
         // The logs diverge somewhere above the high watermark.
         (FollowerAction::StartAt(_), LeaderFetchResult::Diverging { .. }) => Some(high_watermark),
         (
             FollowerAction::StartAt(_)
             | FollowerAction::Nothing
             | FollowerAction::Append
-            | FollowerAction::AskRange
-            | FollowerAction::Rest,
+            | FollowerAction::ListOffsets
+            | FollowerAction::BackOff,
             _,
         ) => None,
     }

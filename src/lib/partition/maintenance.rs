@@ -12,7 +12,7 @@ use super::{Driver, Observer};
 pub enum DeleteRecordsError {
     /// This broker is not the leader.
     #[error(transparent)]
-    Refused(#[from] ReplicaError),
+    Rejected(#[from] ReplicaError),
     /// The offset is below the log start offset or above the high watermark.
     #[error("offset {before} is out of range: expected {start} to {high_watermark}")]
     OutOfRange {

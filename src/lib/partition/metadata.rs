@@ -45,7 +45,7 @@ impl IsrProposal {
 
 /// Interprets the controller's response to a proposal made in `leader_epoch` (Kafka's
 /// `Partition.handleAlterPartitionError`).
-pub(crate) fn isr_answer_of(
+pub(crate) fn isr_response_of(
     outcome: Result<Partition, ControllerError>,
     leader_epoch: LeaderEpoch,
 ) -> IsrResponse {
@@ -61,7 +61,7 @@ pub(crate) fn isr_answer_of(
             | ControllerError::BadIsr { .. }
             | ControllerError::NotTheLeader { .. }
             | ControllerError::Twice { .. },
-        ) => IsrResponse::Refused,
+        ) => IsrResponse::Rejected,
         Err(
             ControllerError::FencedLeaderEpoch { .. }
             | ControllerError::OldPartitionEpoch { .. }

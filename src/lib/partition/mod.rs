@@ -44,10 +44,10 @@ use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicPartition};
 pub(crate) use append::{AppendJobs, AppendParams};
 pub use append::{WriteError, Written};
 pub(crate) use compaction::{CompactionReport, CompactionTrigger, Holdback, LeaderCompaction};
-pub use follower::{CopyError, FetcherAction, LeaderFetchResult};
+pub use follower::{FetcherAction, LeaderFetchResult, ReplicaFetchError};
 pub use maintenance::DeleteRecordsError;
 pub use metadata::IsrProposal;
-pub(crate) use metadata::{active_brokers, assignment_of, isr_answer_of};
+pub(crate) use metadata::{active_brokers, assignment_of, isr_response_of};
 pub(crate) use read::SpanParams;
 pub use read::{
     FetchResult, FetchingFollower, Isolation, PartitionOffsets, PartitionReadError, ReadParams,
@@ -211,10 +211,10 @@ impl<O: Observer> Driver<O> {
         partition_epoch: i32,
         response: IsrResponse,
     ) {
-        if response == IsrResponse::Refused {
+        if response == IsrResponse::Rejected {
             self.rejected_in = Some(partition_epoch);
         }
-        self.step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer: response });
+        self.step(tick, Event::IsrResponse { leader_epoch, partition_epoch, response });
         // A follower that caught up in the meantime is proposed when its next fetch reads this
         // partition.
         self.observer.mark_changed_for_followers();
@@ -235,7 +235,7 @@ impl<O: Observer> Driver<O> {
     pub fn set_isolated(&mut self, tick: Tick, is_isolated: bool) {
         #[cfg(test)]
         let is_isolated = is_isolated && !planted::DriverBug::IsolationIgnored.is_planted();
-        self.step(tick, Event::CutOff(is_isolated));
+        self.step(tick, Event::Isolated(is_isolated));
         // Delayed fetches fail now, so their clients look for the new leader.
         self.wake_all();
     }

@@ -79,7 +79,7 @@ pub(super) fn before_fetch(driver: &mut Driver<impl Observer>, params: &ReadPara
             id: by,
             broker_epoch,
             log_start: start,
-            look: ReadPhase::First { at },
+            phase: ReadPhase::First { at },
         }) = params.by
         && let Some(end) = Offset::new(params.from).min(driver.log().map(|log| log.end()))
     {

@@ -77,7 +77,7 @@ pub struct FetchingFollower {
     /// The follower's log start offset, if the request has one.
     pub log_start: Option<Offset>,
     /// Whether this is the request's first read.
-    pub look: ReadPhase,
+    pub phase: ReadPhase,
 }
 
 /// A delayed fetch reads several times. Only its first read counts as follower progress.
@@ -136,7 +136,7 @@ pub struct PartitionOffsets {
 pub enum PartitionReadError {
     /// This broker is not the leader, or the reader's epoch does not match.
     #[error(transparent)]
-    Refused(#[from] ReplicaError),
+    Rejected(#[from] ReplicaError),
     /// The offset is out of range, or the log could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -244,7 +244,7 @@ impl<O: Observer> Driver<O> {
         from: Offset,
         log_offsets: Range<Offset>,
     ) {
-        let FetchingFollower { id: by, broker_epoch, log_start, look: phase } = follower;
+        let FetchingFollower { id: by, broker_epoch, log_start, phase } = follower;
         let ReadPhase::First { at } = phase else { return };
         if from < log_offsets.start {
             return;
@@ -266,7 +266,7 @@ impl<O: Observer> Driver<O> {
     ) -> Result<Option<Span>, PartitionReadError> {
         let SpanParams { epoch, bytes_max, first_batch_always, is_read_committed, source, .. } =
             *params;
-        let marks = self.leader_offsets(Some(epoch))?;
+        let offsets = self.leader_offsets(Some(epoch))?;
         let log = self.readable_log()?;
         let Some((from, until)) =
             Offset::new(params.offsets.start).zip(Offset::new(params.offsets.end))
@@ -274,7 +274,7 @@ impl<O: Observer> Driver<O> {
             return Ok(None);
         };
 
-        let upper = if is_read_committed { marks.last_stable } else { marks.high_watermark };
+        let upper = if is_read_committed { offsets.last_stable } else { offsets.high_watermark };
         let bounds = ReadBounds {
             from,
             upper,

@@ -82,7 +82,7 @@ pub enum Output {
         term: u64,
         /// Whether this node is the leader and has emitted all entries that were committed in
         /// earlier terms.
-        i_lead: bool,
+        is_active_leader: bool,
     },
     /// The membership has changed.
     Members {
@@ -230,7 +230,7 @@ pub struct Status {
     pub leader: Option<BrokerId>,
     /// Whether this node is the leader and has emitted all entries that were committed in earlier
     /// terms.
-    pub i_lead: bool,
+    pub is_active_leader: bool,
     /// The term.
     pub term: u64,
     /// The last index that is known to be committed.

@@ -552,7 +552,7 @@ impl<D: Disk> Quorum<D> {
     ///
     /// Ties go to the next id in cyclic order, so that two nodes that cannot lead do not pass
     /// leadership back and forth.
-    pub fn best_heir(&self) -> Option<BrokerId> {
+    pub fn best_successor(&self) -> Option<BrokerId> {
         let status = self.status();
         let candidates = status.progress.iter().filter(|(node, progress)| {
             **node != status.me && progress.active && status.voters.contains(node)
@@ -645,7 +645,7 @@ impl<D: Disk> Quorum<D> {
         Status {
             me: self.config.me,
             leader: node_of(raft.leader_id),
-            i_lead: self.is_ready_leader(),
+            is_active_leader: self.is_ready_leader(),
             term: raft.term,
             commit_index: raft.raft_log.committed,
             first_index: raft.raft_log.first_index(),
@@ -881,12 +881,12 @@ impl<D: Disk> Quorum<D> {
         let role = (node_of(self.node.raft.leader_id), self.node.raft.term, self.is_ready_leader());
         if role != self.role {
             self.role = role;
-            let (leader, term, i_lead) = role;
+            let (leader, term, is_active_leader) = role;
             if leader.is_some() {
                 self.was_led = true;
                 self.startup = None;
             }
-            self.out.push(Output::Role { leader, term, i_lead });
+            self.out.push(Output::Role { leader, term, is_active_leader });
         }
     }
 }

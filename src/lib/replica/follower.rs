@@ -78,22 +78,22 @@ pub struct FollowerLog {
 pub enum FollowerAction {
     /// Ignore the response, which is stale.
     Nothing,
-    /// Append the records, report [`super::Event::Appended`] and [`super::Event::Learned`], and
+    /// Append the records, report [`super::Event::Appended`] and [`super::Event::LeaderOffsets`], and
     /// fetch again.
     Append,
-    /// Truncate the log to this offset, report [`super::Event::Cut`], and fetch again.
-    CutTo(Offset),
-    /// Empty the log, restart it at this offset, report [`super::Event::Cut`], and fetch again.
+    /// Truncate the log to this offset, report [`super::Event::Truncated`], and fetch again.
+    TruncateTo(Offset),
+    /// Empty the log, restart it at this offset, report [`super::Event::Truncated`], and fetch again.
     StartAt(Offset),
-    /// Empty the log, keep its start offset, report [`super::Event::Cut`], and fetch again.
+    /// Empty the log, keep its start offset, report [`super::Event::Truncated`], and fetch again.
     ///
     /// The log diverges at this offset. Truncating is not enough, because compaction may have
     /// removed records that the leader still has in favour of the diverging ones.
-    CopyAnew(Offset),
+    TruncateFully(Offset),
     /// Request the leader's log start and end offsets.
-    AskRange,
+    ListOffsets,
     /// Back off and fetch again. The leader or the metadata may have changed by then.
-    Rest,
+    BackOff,
 }
 
 impl Replica {
@@ -139,11 +139,11 @@ impl Replica {
                 .common_end(epoch, end, own)
             {
                 // The leader reports divergence, but there is nothing to truncate.
-                truncate_at if truncate_at == self.log_end => FollowerAction::Rest,
+                truncate_at if truncate_at == self.log_end => FollowerAction::BackOff,
                 truncate_at if is_unchecked(truncate_at, start) => FollowerAction::StartAt(start),
                 truncate_at => self.truncation_action(truncate_at, log),
             },
-            LeaderResponse::OutOfRange => FollowerAction::AskRange,
+            LeaderResponse::OutOfRange => FollowerAction::ListOffsets,
             // The leader's log is shorter: it was elected uncleanly, or it lost unflushed records.
             LeaderResponse::Range { end, .. } if end < self.log_end => {
                 self.truncation_action(end, log)
@@ -152,7 +152,7 @@ impl Replica {
                 FollowerAction::StartAt(start)
             }
             LeaderResponse::Range { .. } | LeaderResponse::NotNow | LeaderResponse::Failed => {
-                FollowerAction::Rest
+                FollowerAction::BackOff
             }
         }
     }
@@ -163,9 +163,9 @@ impl Replica {
     fn truncation_action(&self, truncate_at: Offset, log: FollowerLog) -> FollowerAction {
         let would_lack_keys = log.start < truncate_at && truncate_at < log.compaction_reach;
         if would_lack_keys && !self.is_in_sync() && !self.rules.elects_uncleanly {
-            FollowerAction::CopyAnew(truncate_at)
+            FollowerAction::TruncateFully(truncate_at)
         } else {
-            FollowerAction::CutTo(truncate_at)
+            FollowerAction::TruncateTo(truncate_at)
         }
     }
 

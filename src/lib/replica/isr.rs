@@ -4,7 +4,7 @@
 //! | Response | Effect on the proposal in flight |
 //! |---|---|
 //! | `Accepted` | It becomes the ISR |
-//! | `Refused` | It is dropped |
+//! | `Rejected` | It is dropped |
 //! | `Superseded` | It stays in flight until the newer metadata arrives |
 //! | `Unanswered` | It is resent after a backoff, and is in doubt from then on |
 //!
@@ -45,7 +45,7 @@ pub enum IsrResponse {
         partition_epoch: i32,
     },
     /// The proposal was rejected because a member is not eligible. Nothing has changed.
-    Refused,
+    Rejected,
     /// The controller has a newer partition state, which will arrive with the metadata.
     Superseded,
     /// No controller responded. The proposal may or may not have been applied.
@@ -203,12 +203,12 @@ impl Replica {
                 self.assignment.partition_epoch = partition_epoch;
                 self.isr_changed(now, out);
             }
-            IsrResponse::Refused if proposal.is_in_doubt => {
+            IsrResponse::Rejected if proposal.is_in_doubt => {
                 self.maybe_in_isr.append(&mut proposal.isr);
                 proposal.isr = self.assignment.isr.clone();
                 proposal.retry_at = Some(now.plus_ms(REJECTED_BACKOFF_MS));
             }
-            IsrResponse::Refused => {
+            IsrResponse::Rejected => {
                 self.proposal = None;
                 self.overdue.clear();
                 self.propose_from = now.plus_ms(REJECTED_BACKOFF_MS);

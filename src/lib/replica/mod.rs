@@ -129,25 +129,25 @@ pub enum Event {
         end: Offset,
     },
     /// The request that [`Effect::ProposeIsr`] started has completed.
-    IsrAnswered {
+    IsrResponse {
         /// The leader epoch of the proposal.
         leader_epoch: LeaderEpoch,
         /// The partition epoch of the proposal.
         partition_epoch: i32,
         /// The result.
-        answer: IsrResponse,
+        response: IsrResponse,
     },
     /// A replica's process is dead: connections to it are refused.
     Died(BrokerId),
     /// The follower's log was truncated or emptied because it differed from the leader's.
-    Cut {
+    Truncated {
         /// The new log start offset.
         start: Offset,
         /// The new log end offset.
         end: Offset,
     },
     /// The leader's offsets from a fetch response whose records were already appended.
-    Learned {
+    LeaderOffsets {
         /// The leader's high watermark.
         high_watermark: Offset,
         /// The leader's log start offset.
@@ -157,7 +157,7 @@ pub enum Event {
     Trimmed(Offset),
     /// Sets whether this broker is isolated: it has been out of contact with the controller for so
     /// long that another broker may be the leader.
-    CutOff(bool),
+    Isolated(bool),
     /// A producer starts waiting until all records below `upto` are committed.
     Await {
         /// Identifies the request in [`Effect::Complete`].
@@ -199,7 +199,7 @@ pub enum Effect {
         /// The result of the wait.
         outcome: Outcome,
     },
-    /// Send an ISR change to the controller, and report the result as [`Event::IsrAnswered`]. At
+    /// Send an ISR change to the controller, and report the result as [`Event::IsrResponse`]. At
     /// most one is in flight.
     ProposeIsr {
         /// The current leader epoch.
@@ -260,7 +260,7 @@ pub enum ReplicaError {
         "offsets are not available yet: the new leader's high watermark {high_watermark} has not \
          reached {upto}"
     )]
-    MarkBehind {
+    HighWatermarkBehind {
         /// The current high watermark.
         high_watermark: Offset,
         /// The start offset of the leader's epoch.
@@ -492,7 +492,10 @@ impl Replica {
     pub fn check_high_watermark(&self) -> Result<(), ReplicaError> {
         let high_watermark = self.high_watermark.get();
         if self.is_leader() && high_watermark < self.epoch_start {
-            return Err(ReplicaError::MarkBehind { high_watermark, upto: self.epoch_start });
+            return Err(ReplicaError::HighWatermarkBehind {
+                high_watermark,
+                upto: self.epoch_start,
+            });
         }
         Ok(())
     }
@@ -522,7 +525,7 @@ impl Replica {
             Event::Fetched { by, broker_epoch, start, end } => {
                 self.handle_follower_fetch(now, by, broker_epoch, (start, end), out)
             }
-            Event::IsrAnswered { leader_epoch, partition_epoch, answer: response } => {
+            Event::IsrResponse { leader_epoch, partition_epoch, response } => {
                 if (leader_epoch, partition_epoch)
                     == (self.assignment.leader_epoch, self.assignment.partition_epoch)
                 {
@@ -537,7 +540,7 @@ impl Replica {
                 out.push(Effect::RaiseStart(start));
             }
             Event::Died(id) => self.mark_dead(now, id),
-            Event::CutOff(is_isolated) => {
+            Event::Isolated(is_isolated) => {
                 if self.is_isolated && !is_isolated {
                     self.restart_lag_timers(now);
                 }
@@ -546,13 +549,13 @@ impl Replica {
                     self.pending_acks.complete_all(Outcome::LeaderChanged, out);
                 }
             }
-            Event::Cut { start, end } => {
+            Event::Truncated { start, end } => {
                 assert!(!self.is_leader(), "a leader's log is never truncated");
                 self.log_end = end;
                 self.synced_end = self.synced_end.map(|synced| synced.min(end));
                 self.high_watermark.clamp_to(start, end);
             }
-            Event::Learned { high_watermark, start } => {
+            Event::LeaderOffsets { high_watermark, start } => {
                 self.adopt_leader_offsets(high_watermark, start, out)
             }
             Event::Await { ticket, upto, epoch, deadline } => {

@@ -147,7 +147,7 @@ impl World {
             lag_ms_max: lag_ms,
             elects_uncleanly: false,
         };
-        let marks = LogOffsets {
+        let offsets = LogOffsets {
             start: Offset::ZERO,
             high_watermark: Offset::ZERO,
             end: Offset::ZERO,
@@ -156,7 +156,7 @@ impl World {
         let node = |id: i32| Node {
             id: broker(id),
             log: Log::default(),
-            replica: Some(Replica::new(broker(id), Tick::default(), first.clone(), rules, marks)),
+            replica: Some(Replica::new(broker(id), Tick::default(), first.clone(), rules, offsets)),
             applied_count: 1,
             checkpointed: Offset::ZERO,
             registration: registration(id),
@@ -352,7 +352,7 @@ impl World {
             compaction_reach: replica.high_watermark(),
         };
         match replica.handle_fetch_response(&request, own, response) {
-            FollowerAction::Nothing | FollowerAction::Rest => (),
+            FollowerAction::Nothing | FollowerAction::BackOff => (),
             FollowerAction::Append => {
                 let LeaderResponse::Records { start } = response else {
                     panic!("{response:?} has nothing to append")
@@ -360,22 +360,22 @@ impl World {
                 node.log.entries.extend(records);
                 let end = node.log.end();
                 self.step(at, Event::Appended { end });
-                self.step(at, Event::Learned { high_watermark, start });
+                self.step(at, Event::LeaderOffsets { high_watermark, start });
             }
-            FollowerAction::CutTo(end) if node.log.start <= end => {
+            FollowerAction::TruncateTo(end) if node.log.start <= end => {
                 node.log.entries.truncate(index(end));
                 let start = node.log.start;
-                self.step(at, Event::Cut { start, end });
+                self.step(at, Event::Truncated { start, end });
             }
-            FollowerAction::CutTo(start) | FollowerAction::StartAt(start) => {
+            FollowerAction::TruncateTo(start) | FollowerAction::StartAt(start) => {
                 node.log.start_at(start);
-                self.step(at, Event::Cut { start, end: start });
+                self.step(at, Event::Truncated { start, end: start });
             }
-            FollowerAction::CopyAnew(_) => {
+            FollowerAction::TruncateFully(_) => {
                 node.log.start_at(own.start);
-                self.step(at, Event::Cut { start: own.start, end: own.start });
+                self.step(at, Event::Truncated { start: own.start, end: own.start });
             }
-            FollowerAction::AskRange => {
+            FollowerAction::ListOffsets => {
                 let leader = &self.nodes[self.at(request.leader)];
                 let range =
                     LeaderResponse::Range { start: leader.log.start, end: leader.log.end() };
@@ -409,7 +409,7 @@ impl World {
             .iter()
             .any(|(id, epoch)| epoch.is_none() || present.eligible.get(id) != epoch.as_ref())
         {
-            IsrResponse::Refused
+            IsrResponse::Rejected
         } else {
             let isr: BTreeSet<BrokerId> = sent.isr.keys().copied().collect();
             self.decide(Assignment { isr: isr.clone(), ..self.present().clone() });
@@ -425,7 +425,7 @@ impl World {
             let partition_epoch = sent.partition_epoch;
             self.step(
                 self.at(sent.from),
-                Event::IsrAnswered { leader_epoch, partition_epoch, answer: response },
+                Event::IsrResponse { leader_epoch, partition_epoch, response },
             );
         }
     }
@@ -491,14 +491,14 @@ impl World {
             elects_uncleanly: false,
         };
         let node = &mut self.nodes[at];
-        let marks = LogOffsets {
+        let offsets = LogOffsets {
             start: node.log.start,
             high_watermark: node.checkpointed,
             end: node.log.end(),
             synced_end: None,
         };
         node.registration = registration;
-        node.replica = Some(Replica::new(node.id, now, assignment, rules, marks));
+        node.replica = Some(Replica::new(node.id, now, assignment, rules, offsets));
         node.applied_count = applied_count;
     }
 

@@ -169,19 +169,23 @@ impl Harness {
                 self.step(Event::Synced(end), output)
             }
             "died" => self.step(Event::Died(broker(args.at(1))), output),
-            "cut-off" => self.step(Event::CutOff(true), output),
+            "cut-off" => self.step(Event::Isolated(true), output),
             "serve" => output.push_str(&format!(
                 "{:?}\n",
                 self.replica
                     .check_readable(None, true, None)
                     .map_err(|refusal| refusal.to_string())
             )),
-            "back" => self.step(Event::CutOff(false), output),
-            "cut" => {
-                self.step(Event::Cut { start: offset(args.at(1)), end: offset(args.at(2)) }, output)
-            }
+            "back" => self.step(Event::Isolated(false), output),
+            "cut" => self.step(
+                Event::Truncated { start: offset(args.at(1)), end: offset(args.at(2)) },
+                output,
+            ),
             "learn" => self.step(
-                Event::Learned { high_watermark: offset(args.at(1)), start: offset(args.at(2)) },
+                Event::LeaderOffsets {
+                    high_watermark: offset(args.at(1)),
+                    start: offset(args.at(2)),
+                },
                 output,
             ),
             "fetch" => {
@@ -233,12 +237,12 @@ impl Harness {
                 isr: brokers(args.maybe("isr").expect("isr=")),
                 partition_epoch: args.number("pe", i64::from(partition_epoch) + 1) as i32,
             },
-            "refused" => IsrResponse::Refused,
+            "refused" => IsrResponse::Rejected,
             "superseded" => IsrResponse::Superseded,
             "unanswered" => IsrResponse::Unanswered,
             other => panic!("no answer {other}"),
         };
-        self.step(Event::IsrAnswered { leader_epoch, partition_epoch, answer: response }, output);
+        self.step(Event::IsrResponse { leader_epoch, partition_epoch, response }, output);
     }
 
     fn wait(&mut self, ms: u64, output: &mut String) {

@@ -68,7 +68,7 @@ pub fn records(log: &Log, from: Offset, upto: Offset) -> Vec<(i64, LoggedRecord)
         for batch in split_batches(&bytes) {
             let batch = batch.expect("batches are complete");
             batch.check_crc().expect("valid");
-            let decompressed = batch.unpack(1 << 20).expect("decompresses");
+            let decompressed = batch.decompress(1 << 20).expect("decompresses");
             for record in decompressed.records() {
                 let record = record.expect("valid");
                 let offset = decompressed.offset_of(&record);
@@ -96,7 +96,7 @@ fn committed_transactions(log: &Log) -> BTreeMap<(i32, u32), usize> {
             let batch = batch.expect("batches are complete");
             let header = *batch.header();
             at = Offset::new(header.last_offset()).expect("stamped").next();
-            let decompressed = batch.unpack(1 << 20).expect("decompresses");
+            let decompressed = batch.decompress(1 << 20).expect("decompresses");
             if !header.attributes.is_transactional() {
                 continue;
             }

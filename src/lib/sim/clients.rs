@@ -240,7 +240,7 @@ impl Consumer {
         self.waits_until = now + 20;
         for batch in split_batches(&bytes.unwrap_or_default()) {
             let decompressed =
-                batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
+                batch.expect("batches are complete").decompress(1 << 20).expect("decompresses");
             for record in decompressed.records() {
                 let record = record.expect("valid");
                 let offset = decompressed.offset_of(&record);

@@ -194,7 +194,7 @@ fn replay(log: &Log, groups: &mut Groups) {
         let bytes = slice.to_vec().expect("reads");
         for batch in split_batches(&bytes) {
             let batch = batch.expect("batches are complete");
-            for record in batch.unpack(1 << 20).expect("decompresses").records() {
+            for record in batch.decompress(1 << 20).expect("decompresses").records() {
                 let record = record.expect("valid");
                 let key = Bytes::copy_from_slice(record.key.expect("a key"));
                 let value = record.value.map(Bytes::copy_from_slice);
@@ -259,7 +259,9 @@ pub fn handle_request(
         .waiting
         .insert(ticket, PendingRequest { client, call, generation, offsets, is_consumer_group });
     let mut event = event(ticket, request);
-    if let (Event::Beat(_, heartbeat), Some(Bug::RevocationAssumed)) = (&mut event, cx.bug) {
+    if let (Event::ConsumerHeartbeat(_, heartbeat), Some(Bug::RevocationAssumed)) =
+        (&mut event, cx.bug)
+    {
         heartbeat.holds = Some(BTreeSet::new());
     }
     step(process, event, tick, cx);
@@ -320,7 +322,7 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
                     if is_accepted {
                         coordinator.appends.insert(call, id);
                     } else {
-                        events.push_back(Event::Refused(id, AppendFailure::NotLeader));
+                        events.push_back(Event::Rejected(id, AppendFailure::NotLeader));
                     }
                 }
             }
@@ -383,7 +385,9 @@ impl Coordinator {
             _ => (),
         }
         let response = match reply {
-            Reply::Beat(result) => GroupResponse::ConsumerHeartbeat(result, is_current),
+            Reply::ConsumerHeartbeat(result) => {
+                GroupResponse::ConsumerHeartbeat(result, is_current)
+            }
             reply => GroupResponse::Reply(reply),
         };
         cx.sends.push((
@@ -458,7 +462,7 @@ fn event(ticket: Ticket, request: GroupRequest) -> Event {
             Event::Sync(
                 ticket,
                 Sync {
-                    whom: member_ref,
+                    sender: member_ref,
                     protocol_type: None,
                     protocol: None,
                     must_name_protocol: false,
@@ -469,7 +473,9 @@ fn event(ticket: Ticket, request: GroupRequest) -> Event {
         GroupRequest::Heartbeat { member, generation } => {
             Event::Heartbeat(ticket, member_ref(member, generation))
         }
-        GroupRequest::ConsumerHeartbeat { heartbeat, sent_at: _ } => Event::Beat(ticket, heartbeat),
+        GroupRequest::ConsumerHeartbeat { heartbeat, sent_at: _ } => {
+            Event::ConsumerHeartbeat(ticket, heartbeat)
+        }
         GroupRequest::Commit { member, generation, offsets } => {
             Event::Commit(ticket, commit(member_ref(member, generation), offsets))
         }
@@ -507,7 +513,7 @@ fn commit(member_ref: MemberRef, offsets: Vec<(i32, i64)>) -> CommitOffsets {
         .map(|(at, offset)| OffsetToCommit { partition: shared(at), committed: committed(offset) })
         .collect();
     CommitOffsets {
-        whom: member_ref,
+        sender: member_ref,
         knows_missing_groups: true,
         retention_ms: None,
         producer_id: None,

@@ -24,7 +24,7 @@ use crate::controller::{
 };
 use crate::log::Shutdown;
 use crate::partition::{
-    AppendParams, IsrProposal, ReadPhase, active_brokers, assignment_of, isr_answer_of,
+    AppendParams, IsrProposal, ReadPhase, active_brokers, assignment_of, isr_response_of,
 };
 use crate::raft::{Message as RaftMessage, Output, Proposed, Quorum, QuorumConfig};
 use crate::replica::{Acks, IsrResponse, Outcome, ReplicaConfig};
@@ -338,7 +338,7 @@ impl Node {
                 let registration = Registration {
                     broker: self.id,
                     incarnation: process.incarnation,
-                    logs: stored_epoch.map_or(LogCondition::Unsure, LogCondition::Whole),
+                    logs: stored_epoch.map_or(LogCondition::Unverified, LogCondition::Intact),
                     advertised: None,
                     listeners: BTreeMap::new(),
                     internal: None,
@@ -502,10 +502,10 @@ impl Node {
                 self.unclean = false;
                 self.apply_assignments(cx);
             }
-            Reply::IsrAnswered(Ok(results)) => {
+            Reply::PartitionsAltered(Ok(results)) => {
                 let Some(result) = results.into_iter().next() else { return };
                 let Some(&(_, leader_epoch, ..)) = process.proposals.get(&call) else { return };
-                self.handle_isr_response(call, isr_answer_of(result.outcome, leader_epoch), cx);
+                self.handle_isr_response(call, isr_response_of(result.outcome, leader_epoch), cx);
             }
             _ => (),
         }
@@ -631,8 +631,8 @@ impl Node {
                     self.apply(index, term, entry, cx);
                     applied = true;
                 }
-                Output::Role { leader, term, i_lead } => {
-                    self.handle_role_change(leader, term, i_lead, cx)
+                Output::Role { leader, term, is_active_leader } => {
+                    self.handle_role_change(leader, term, is_active_leader, cx)
                 }
                 Output::Members { .. } => (),
                 Output::SnapshotWanted => self.compact(),
@@ -652,7 +652,7 @@ impl Node {
         &mut self,
         leader: Option<BrokerId>,
         term: u64,
-        i_lead: bool,
+        is_active_leader: bool,
         cx: &mut NodeContext<'_>,
     ) {
         let tick = self.tick(cx.now);
@@ -660,11 +660,11 @@ impl Node {
         if leader == Some(self.id) {
             cx.checks.check_term_leader(self.id, term);
         }
-        if i_lead && !process.is_controller {
+        if is_active_leader && !process.is_controller {
             process.leases.begin(tick, &process.image, None);
         }
-        process.is_controller = i_lead;
-        if !i_lead {
+        process.is_controller = is_active_leader;
+        if !is_active_leader {
             process.queue.clear();
             process.in_flight = None;
         }

@@ -398,7 +398,7 @@ impl SimPartition {
             }
             for batch in split_batches(&bytes) {
                 let decompressed =
-                    batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
+                    batch.expect("batches are complete").decompress(1 << 20).expect("decompresses");
                 let header = *decompressed.header();
                 for txn in listed.extract_if(.., |txn| txn.first <= header.last_offset()) {
                     aborting.insert(txn.producer_id);
@@ -446,7 +446,7 @@ impl SimPartition {
                 id,
                 broker_epoch: Some(broker_epoch),
                 log_start: Some(log_start),
-                look: attempt,
+                phase: attempt,
             });
             match self.driver().fetch_with_report(
                 &ReadParams {
@@ -516,11 +516,11 @@ impl SimPartition {
         match next {
             // A newer fetch is in flight or scheduled.
             FetcherAction::Ignored => (),
-            FetcherAction::AskOn | FetcherAction::NoteRecoveryPoint | FetcherAction::NoteStart => {
-                self.fetch_at = cx.now
-            }
-            FetcherAction::Rest => self.fetch_at = cx.now + FETCH_BACKOFF_MS,
-            FetcherAction::AskRange => self.send_fetch(request.broker_epoch, true, cx),
+            FetcherAction::Fetch
+            | FetcherAction::CheckpointRecoveryPoint
+            | FetcherAction::CheckpointLogStart => self.fetch_at = cx.now,
+            FetcherAction::BackOff => self.fetch_at = cx.now + FETCH_BACKOFF_MS,
+            FetcherAction::ListOffsets => self.send_fetch(request.broker_epoch, true, cx),
         }
     }
 
@@ -684,7 +684,9 @@ fn response_of(
             PartitionReadError::Read(ReadError::OutOfRange { .. })
             | PartitionReadError::EpochUnknown { .. },
         ) => LeaderFetchResult::OutOfRange,
-        Err(PartitionReadError::Refused(_) | PartitionReadError::Gone) => LeaderFetchResult::NotNow,
+        Err(PartitionReadError::Rejected(_) | PartitionReadError::Gone) => {
+            LeaderFetchResult::NotNow
+        }
         Err(PartitionReadError::Read(error)) => {
             unreachable!("a read failed without an injected storage fault: {error}")
         }

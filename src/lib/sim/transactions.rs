@@ -100,7 +100,7 @@ fn update_leadership(process: &mut Process, tick: Tick, cx: &mut NodeContext<'_>
         coordinator.transactions = Some(transactions);
         if cx.bug != Some(Bug::MarkersNotResent) {
             coordinator.pending_markers.extend(effects.into_iter().map(|effect| match effect {
-                Effect::Mark(markers) => pending_markers(markers, tick),
+                Effect::WriteMarkers(markers) => pending_markers(markers, tick),
                 Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => {
                     unreachable!("loading only requests markers")
                 }
@@ -121,7 +121,7 @@ fn replay(log: &Log, transactions: &mut Transactions) {
     {
         for batch in split_batches(&slice.to_vec().expect("reads")) {
             let batch = batch.expect("batches are complete");
-            for record in batch.unpack(1 << 20).expect("decompresses").records() {
+            for record in batch.decompress(1 << 20).expect("decompresses").records() {
                 let record = record.expect("valid");
                 let key = Bytes::copy_from_slice(record.key.expect("a key"));
                 let value = record.value.map(Bytes::copy_from_slice);
@@ -153,7 +153,7 @@ pub fn handle_request(
     coordinator.last_ticket += 1;
     let ticket = coordinator.last_ticket;
     coordinator.waiting.insert(ticket, (client, call));
-    step(process, Event::Ask(ticket, id, request), tick, cx);
+    step(process, Event::Request(ticket, id, request), tick, cx);
 }
 
 /// Reports the `late` appends that have committed by now, fires the timers and sends the markers
@@ -244,7 +244,7 @@ pub fn handle_marker_response(
     }
     if pending_markers.remaining.is_empty() || cx.bug == Some(Bug::OneMarkerEnough) {
         let TxnMarkers { id, producer, .. } = coordinator.pending_markers.remove(at).markers;
-        step(process, Event::Marked(id, producer), tick, cx);
+        step(process, Event::MarkersWritten(id, producer), tick, cx);
     }
 }
 
@@ -286,7 +286,7 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
             let Some(coordinator) = process.transactions.as_mut() else { return };
             match effect {
                 Effect::Reply(ticket, reply) => coordinator.reply(ticket, reply, cx),
-                Effect::Mark(markers) => {
+                Effect::WriteMarkers(markers) => {
                     coordinator.pending_markers.push(pending_markers(markers, tick))
                 }
                 Effect::TimedOut(..) => (),
@@ -296,7 +296,7 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
                     coordinator.appends.insert(call, id);
                     let is_accepted = append(process, &records, call, tick, cx);
                     if !is_accepted {
-                        events.push_back(Event::Refused(id, AppendFailure::NotLeader));
+                        events.push_back(Event::Rejected(id, AppendFailure::NotLeader));
                     }
                 }
             }

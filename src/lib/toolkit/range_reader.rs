@@ -49,7 +49,7 @@ pub enum RangeEvent {
         /// The new log end.
         end: Offset,
     },
-    /// A partition cannot be read, or its topic was recreated ([`ClientError::Remade`]). Its range
+    /// A partition cannot be read, or its topic was recreated ([`ClientError::TopicRecreated`]). Its range
     /// ends here.
     Failed {
         /// The partition.
@@ -99,9 +99,9 @@ impl RangeReader {
                     return Ok(Some(RangeEvent::Records { fetched, end }));
                 }
                 Some(Event::Failed { tp, error }) => self.fail(consumer, tp, error),
-                Some(Event::Remade(tps)) => {
+                Some(Event::TopicRecreated(tps)) => {
                     for tp in tps {
-                        self.fail(consumer, tp.clone(), ClientError::Remade { tp });
+                        self.fail(consumer, tp.clone(), ClientError::TopicRecreated { tp });
                     }
                 }
                 // Only group members get these.

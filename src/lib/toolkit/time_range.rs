@@ -120,7 +120,7 @@ pub async fn find_ends(
                 }
             }
             Some(RangeEvent::Failed { error, was_finished, .. })
-                if !was_finished || matches!(error, ClientError::Remade { .. }) =>
+                if !was_finished || matches!(error, ClientError::TopicRecreated { .. }) =>
             {
                 return Err(error);
             }

@@ -34,19 +34,19 @@ pub struct TxnCoordinatorConfig {
     pub id_expiration_ms: i64,
     /// How long a request waits for a pending change of its transactional id before it fails with
     /// [`TxnError::Busy`].
-    pub patience_ms: u64,
+    pub pending_timeout_ms: u64,
     /// The delay before a failed CompleteCommit or CompleteAbort record is written again.
     pub retry_ms: u64,
 }
 
 impl Default for TxnCoordinatorConfig {
-    /// Kafka's defaults for the two Kafka configs. `patience_ms` has no counterpart: Kafka rejects
+    /// Kafka's defaults for the two Kafka configs. `pending_timeout_ms` has no counterpart: Kafka rejects
     /// such a request at once, and its clients back off for 20 to 100 ms and retry.
     fn default() -> TxnCoordinatorConfig {
         TxnCoordinatorConfig {
             timeout_ms_max: 900_000,
             id_expiration_ms: 7 * 24 * 3_600_000,
-            patience_ms: 50,
+            pending_timeout_ms: 50,
             retry_ms: 100,
         }
     }
@@ -56,9 +56,9 @@ impl Default for TxnCoordinatorConfig {
 #[derive(Clone, Debug)]
 pub enum Event {
     /// A request for a transactional id.
-    Ask(Ticket, TransactionalId, TxnRequest),
-    /// The markers that [`Effect::Mark`] requested have been written to all partitions.
-    Marked(TransactionalId, Producer),
+    Request(Ticket, TransactionalId, TxnRequest),
+    /// The markers that [`Effect::WriteMarkers`] requested have been written to all partitions.
+    MarkersWritten(TransactionalId, Producer),
     /// The deadline from [`super::Transactions::next_deadline`] may have passed.
     TimePassed,
     /// Runs the periodic check for timed-out transactions
@@ -74,7 +74,7 @@ pub enum Event {
     /// change until then.
     Late(AppendId, AppendFailure),
     /// This append was not written.
-    Refused(AppendId, AppendFailure),
+    Rejected(AppendId, AppendFailure),
 }
 
 /// A request for one transactional id.
@@ -134,14 +134,14 @@ pub enum TxnResult {
 /// An action for the caller. Actions must be carried out in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Append these records, then report [`Event::Committed`] or [`Event::Refused`].
+    /// Append these records, then report [`Event::Committed`] or [`Event::Rejected`].
     /// [`Event::Late`] may come first.
     Append(AppendId, Vec<Record>),
     /// Respond to the request with this ticket.
     Reply(Ticket, Reply),
     /// Write a marker to every partition, retrying until it succeeds, then report
-    /// [`Event::Marked`].
-    Mark(TxnMarkers),
+    /// [`Event::MarkersWritten`].
+    WriteMarkers(TxnMarkers),
     /// Log that this id's transaction is being aborted because it exceeded this timeout, in
     /// milliseconds.
     TimedOut(TransactionalId, i32),

@@ -116,7 +116,7 @@ mod tests {
         let log = std::fs::read(path).expect("the golden log");
         let mut states = Vec::new();
         for batch in split_batches(&log) {
-            let decompressed = batch.expect("a batch").unpack(1 << 20).expect("records");
+            let decompressed = batch.expect("a batch").decompress(1 << 20).expect("records");
             for record in decompressed.records() {
                 let record = record.expect("a record");
                 let key = Bytes::copy_from_slice(record.key.expect("a key"));

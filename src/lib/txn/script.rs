@@ -185,7 +185,7 @@ impl Harness {
     fn send(&mut self, name: &str, id: &str, request: TxnRequest) {
         let id: TransactionalId = id.trim_matches('\'').into();
         self.requests.push((name.to_owned(), id.clone(), request.clone()));
-        self.step(Event::Ask((self.requests.len() - 1) as Ticket, id, request));
+        self.step(Event::Request((self.requests.len() - 1) as Ticket, id, request));
     }
 
     fn reject_appends(&mut self, cause: &str) {
@@ -197,7 +197,7 @@ impl Harness {
         };
         self.delays_appends = false;
         for (append, _) in std::mem::take(&mut self.waiting) {
-            self.step(Event::Refused(append, cause));
+            self.step(Event::Rejected(append, cause));
         }
     }
 
@@ -249,7 +249,7 @@ impl Harness {
                     }
                     self.waiting.push((append, records));
                 }
-                Effect::Mark(markers) => {
+                Effect::WriteMarkers(markers) => {
                     let TxnMarkers { id, producer, ending: result, protocol, partitions } =
                         &markers;
                     let _ = writeln!(
@@ -288,7 +288,7 @@ impl Harness {
                     panic!("nobody needs an id for {request:?}")
                 }
             };
-            self.step(Event::Ask(ticket, id, request));
+            self.step(Event::Request(ticket, id, request));
             return;
         }
         let text = match reply {
@@ -310,7 +310,7 @@ impl Harness {
 
     fn write_markers(&mut self) {
         for TxnMarkers { id, producer, .. } in std::mem::take(&mut self.markers) {
-            self.step(Event::Marked(id, producer));
+            self.step(Event::MarkersWritten(id, producer));
         }
     }
 

@@ -81,7 +81,7 @@ impl Transactions {
     pub fn replayed(&mut self, out: &mut Vec<Effect>) {
         for (id, entry) in &self.ids {
             if let Some(markers) = entry.txn.as_ref().and_then(|txn| markers_for(id, txn)) {
-                out.push(Effect::Mark(markers));
+                out.push(Effect::WriteMarkers(markers));
             }
         }
     }
@@ -89,11 +89,11 @@ impl Transactions {
     /// Handles one event, and appends its effects to `out`.
     pub fn step(&mut self, now: Now, event: Event, out: &mut Vec<Effect>) {
         match event {
-            Event::Ask(ticket, id, request) => {
-                let deadline = now.tick.plus_ms(self.config.patience_ms);
+            Event::Request(ticket, id, request) => {
+                let deadline = now.tick.plus_ms(self.config.pending_timeout_ms);
                 self.handle_request(now, &id, WaitingRequest { ticket, deadline, request }, out);
             }
-            Event::Marked(id, producer) => self.complete(now, &id, Some(producer), out),
+            Event::MarkersWritten(id, producer) => self.complete(now, &id, Some(producer), out),
             Event::TimePassed => self.fire_timers(now, out),
             Event::AbortOverdue => self.abort_timed_out(now, out),
             Event::ForgetUnused => self.remove_expired(now, out),
@@ -111,7 +111,7 @@ impl Transactions {
                     out.push(Effect::Reply(ticket, Err(TxnError::NotCommitted(cause))));
                 }
             }
-            Event::Refused(append, cause) => {
+            Event::Rejected(append, cause) => {
                 if let Some(at) =
                     self.appends.iter().position(|in_flight| in_flight.append == append)
                 {
@@ -218,7 +218,7 @@ impl Transactions {
             entry.has_record_in_flight = false;
             entry.txn = txn;
             match entry.txn.as_ref().and_then(|txn| markers_for(&id, txn)) {
-                Some(markers) => out.push(Effect::Mark(markers)),
+                Some(markers) => out.push(Effect::WriteMarkers(markers)),
                 None => self.resume_waiting(now, &id, out),
             }
         }

@@ -32,10 +32,10 @@ pub const ELECTIONS_PER_BALANCE_MAX: usize = 1_000;
 /// A broker with less free disk space hands its leaderships to other brokers. This covers a produce
 /// request of the default `max.request.size` (1 MiB), and the indexes and other files that grow
 /// with the log.
-pub const DISK_ROOM_BYTES_MIN: u64 = 2 << 20;
-/// Like [`DISK_ROOM_BYTES_MIN`], for free inodes. This covers a new partition and a few new
+pub const DISK_FREE_BYTES_MIN: u64 = 2 << 20;
+/// Like [`DISK_FREE_BYTES_MIN`], for free inodes. This covers a new partition and a few new
 /// segments.
-pub const DISK_ROOM_FILES_MIN: u64 = 32;
+pub const DISK_FREE_FILES_MIN: u64 = 32;
 /// Producer ids allocated at a time (Kafka's `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_IDS_PER_BLOCK: i64 = 1_000;
 /// Batches kept per producer to detect duplicates (Kafka's
@@ -60,17 +60,17 @@ pub const UNCOMPRESSED_BYTES_MAX: usize = 1 << 30;
 /// Maximum requests that a client queues on one connection.
 pub const REQUESTS_QUEUED_MAX: usize = 64;
 /// Maximum size of a response that the client accepts.
-pub const ANSWER_BYTES_MAX: usize = 1 << 30;
+pub const RESPONSE_BYTES_MAX: usize = 1 << 30;
 /// Maximum record bytes in one fetch, regardless of `fetch.max.bytes`. The rest of
-/// [`ANSWER_BYTES_MAX`] is for response metadata and for the first batch, which is never split.
-pub const FETCH_BYTES_MAX: usize = ANSWER_BYTES_MAX / 2;
+/// [`RESPONSE_BYTES_MAX`] is for response metadata and for the first batch, which is never split.
+pub const FETCH_BYTES_MAX: usize = RESPONSE_BYTES_MAX / 2;
 /// Prefetch limit of a consumer that merges its partitions and so pauses them in turn. Prefetching
 /// more would fetch partitions that are about to be paused.
-pub const READ_AHEAD_IN_TURNS_BYTES_MAX: usize = 4 << 20;
+pub const MERGE_PREFETCH_BYTES_MAX: usize = 4 << 20;
 /// Maximum size of an ApiVersions response, which is the first response on a connection.
-pub const VERSIONS_ANSWER_BYTES_MAX: usize = 1 << 20;
+pub const API_VERSIONS_RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Maximum memory that the client allocates for a response before its bytes arrive.
-pub const ANSWER_BYTES_AT_ONCE: usize = 64 << 20;
+pub const RESPONSE_PREALLOCATION_BYTES_MAX: usize = 64 << 20;
 /// Maximum segments that retention removes while it holds the partition lock once. Each needs five
 /// renames.
 pub const SEGMENTS_REMOVED_AT_ONCE_MAX: usize = 64;
@@ -156,7 +156,7 @@ pub const DESCRIBED_RESOURCES_MAX: usize = 10_000;
 pub const FLUSHES_AT_ONCE_MAX: usize = 32;
 /// Maximum concurrent offset lookups by timestamp. Each may block on the disk and decompress a
 /// batch.
-pub const LOOK_UPS_AT_ONCE_MAX: usize = 8;
+pub const LOOKUPS_AT_ONCE_MAX: usize = 8;
 /// Maximum ACLs that a DeleteAcls response repeats because several filters match them.
 pub const ACLS_REPEATED_MAX: usize = 10_000;
 /// Maximum bytes that one offset commit writes, excluding its metadata strings. Each offset repeats
@@ -166,19 +166,19 @@ pub const COMMIT_BYTES_MAX: usize = 8 << 20;
 /// Minimum broker heartbeats per session timeout. With fewer, a broker could be fenced between two
 /// heartbeats.
 pub const HEARTBEATS_PER_SESSION_MIN: u64 = 3;
-/// Maximum events of one kind that a broker logs per [`INCIDENTS_TOLD_PERIOD`].
-pub const INCIDENTS_TOLD_MAX: usize = 10;
+/// Maximum events of one kind that a broker logs per [`INCIDENTS_LOG_PERIOD`].
+pub const INCIDENTS_LOGGED_MAX: usize = 10;
 /// The rate-limit window for logged events.
-pub const INCIDENTS_TOLD_PERIOD: Duration = Duration::from_secs(60);
+pub const INCIDENTS_LOG_PERIOD: Duration = Duration::from_secs(60);
 /// Maximum queued log lines. Further events are dropped, because an application that embeds klog
 /// may never read the queue.
-pub const LOG_LINES_QUEUED_MAX: usize = DENIALS_TOLD_MAX / 2;
-/// Maximum distinct authorization denials that a broker logs per [`DENIALS_TOLD_PERIOD`].
-pub const DENIALS_TOLD_MAX: usize = 100;
-/// The share of [`DENIALS_TOLD_MAX`] that one user can take.
-pub const DENIALS_TOLD_OF_USER_MAX: usize = 10;
+pub const LOG_LINES_QUEUED_MAX: usize = DENIALS_LOGGED_MAX / 2;
+/// Maximum distinct authorization denials that a broker logs per [`DENIALS_LOG_PERIOD`].
+pub const DENIALS_LOGGED_MAX: usize = 100;
+/// The share of [`DENIALS_LOGGED_MAX`] that one user can take.
+pub const DENIALS_LOGGED_PER_USER_MAX: usize = 10;
 /// The interval after which the same denial is logged again.
-pub const DENIALS_TOLD_PERIOD: Duration = Duration::from_secs(60);
+pub const DENIALS_LOG_PERIOD: Duration = Duration::from_secs(60);
 
 /// Minimum duration of a disk stall before a broker reacts to it, regardless of its config. A busy
 /// disk can take seconds to sync.

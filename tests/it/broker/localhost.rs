@@ -83,7 +83,7 @@ fn a_local_cluster_and_its_services_serve_the_ipv6_loopback() {
     );
     let brokers = sandbox.cluster(&up).assert_success().stdout;
     let home = Home::at(&sandbox.clusters().join("dev"));
-    let properties = home.folder().join("java.properties");
+    let properties = home.dir().join("java.properties");
     sandbox
         .run(&format!("topic list -F {} -b {}", properties.display(), over_ipv6(&brokers)))
         .assert_success();

@@ -108,14 +108,15 @@ impl Queue {
                 .partition(0)?
                 .clone();
             partition
-                .marks(None)
+                .offsets(None)
                 .ok()
                 .map(|_| partition.read_copy(Offset::ZERO, 1 << 20).unwrap().unwrap_or_default())
         };
         let bytes = self.nodes.running().into_iter().find_map(read).unwrap();
         let mut letters = Vec::new();
         for batch in split_batches(&bytes) {
-            for record in batch.unwrap().unpack(1 << 20).unwrap().records().map(Result::unwrap) {
+            for record in batch.unwrap().decompress(1 << 20).unwrap().records().map(Result::unwrap)
+            {
                 let values: Vec<_> = record
                     .headers
                     .map(|header| String::from_utf8_lossy(header.value.unwrap()))
@@ -132,7 +133,7 @@ impl Queue {
             table
                 .topic(topic)
                 .and_then(|topic| topic.partition(0))
-                .is_some_and(|partition| partition.marks(None).is_ok())
+                .is_some_and(|partition| partition.offsets(None).is_ok())
         };
         let leader =
             until("a leader", TEST_TIMEOUT, || self.nodes.running().into_iter().find(leads));

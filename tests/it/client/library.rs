@@ -325,7 +325,7 @@ async fn member(
                 seen.lock().unwrap().entry(me).or_default().retain(|tp| !gone.contains(tp));
             }
             Some(Event::Failed { tp, error }) => panic!("{tp}: {error}"),
-            Some(Event::Remade(tps)) => panic!("{tps:?}"),
+            Some(Event::TopicRecreated(tps)) => panic!("{tps:?}"),
         }
     }
     consumer.close().await.unwrap();

@@ -160,13 +160,13 @@ async fn waiting_on_a_removed_partition_fails_immediately() {
     let node = nodes.server(1).node();
     let partition =
         node.partitions.table().topic(TOPIC).and_then(|topic| topic.partition(0).cloned()).unwrap();
-    let marks = partition.marks(None).unwrap();
+    let offsets = partition.offsets(None).unwrap();
     reassign_to(&mut connect(&nodes, 1), TOPIC, 0..1, 2);
     until("it has left", TEST_TIMEOUT, || partition.with_log(|_| ()).is_none().then_some(()));
     let tick = node.clock().tick();
     assert_eq!(
         partition
-            .committed(marks.log_end.next(), marks.leader_epoch, tick, tick.plus_ms(10_000))
+            .committed(offsets.log_end.next(), offsets.leader_epoch, tick, tick.plus_ms(10_000))
             .await,
         Outcome::LeaderChanged
     );

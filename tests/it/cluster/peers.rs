@@ -90,7 +90,7 @@ impl Node {
 async fn internal_listener_requires_the_cluster_secret() {
     let node = Node::start().await;
     let rejected = |got: Result<PeerConnection, PeerError>| match got {
-        Err(PeerError::Refused(why)) => why,
+        Err(PeerError::Rejected(why)) => why,
         other => panic!("{other:?}"),
     };
     assert_eq!(
@@ -193,7 +193,7 @@ async fn peer_is_dead_only_if_connections_are_refused() {
         let peers = peers.clone();
         async move { peers.watch(id(2), |_, _| ()).await }
     });
-    let mut reach = peers.reach();
+    let mut reach = peers.watch_reachability();
     let stream = timeout(TEST_TIMEOUT, admitted(&listener)).await.unwrap();
     timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2))))
         .await
@@ -229,7 +229,7 @@ async fn peer_is_dead_only_if_connections_are_refused() {
 
     // A message from the peer proves that it is alive again.
     let listener = TcpListener::bind(address).await.unwrap();
-    peers.heard(id(2));
+    peers.record_contact(id(2));
     assert!(!peers.is_dead(id(2)));
     let _stream = timeout(TEST_TIMEOUT, admitted(&listener)).await.unwrap();
     timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2))))
@@ -244,6 +244,6 @@ async fn handshake_slower_than_the_ping_timeout_completes() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peers = Arc::new(Peers::new(id(1), Uuid::ZERO, None, Some(secret("s"))));
     peers.learn(id(2), &listener.local_addr().unwrap().to_string());
-    assert!(peers.may_live(id(2)).await);
+    assert!(peers.may_be_alive(id(2)).await);
     timeout(TEST_TIMEOUT / 2, admitted(&listener)).await.expect("the next ping has a connection");
 }

@@ -20,7 +20,7 @@ use klog::wire::api::k51_alter_user_scram_credentials::{
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
 use klog::wire::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
-use klog::wire::api::k30002_forward::{ANSWERED, ForwardRequest};
+use klog::wire::api::k30002_forward::{ForwardRequest, RESPONDED};
 use klog::wire::api::{ApiKey, Request, k55_describe_quorum as k55};
 use klog::wire::codec::{Reader, Wire as _};
 use klog::wire::error::ErrorCode;
@@ -515,10 +515,10 @@ async fn voter_on_a_new_address_is_reachable_on_all_connections() {
         let peers = &nodes.server(number).node().peers;
         nodes
             .until(number, "it has its connection", |_| {
-                peers.reach().borrow().connected.contains(&id(3))
+                peers.watch_reachability().borrow().connected.contains(&id(3))
             })
             .await;
-        assert!(peers.may_live(id(3)).await, "through a connection that is opened on demand");
+        assert!(peers.may_be_alive(id(3)).await, "through a connection that is opened on demand");
     }
     nodes.stop_all().await;
 }
@@ -665,11 +665,11 @@ async fn forwarded<R: Request>(
             .await
             .unwrap();
         // The others may learn of a new controller just before it becomes active.
-        if response.outcome == ANSWERED || deadline < Instant::now() {
+        if response.outcome == RESPONDED || deadline < Instant::now() {
             break response;
         }
     };
-    assert_eq!(response.outcome, ANSWERED);
+    assert_eq!(response.outcome, RESPONDED);
     let mut input = Reader::new(response.frame);
     R::KEY.read_response_header(version, &mut input).unwrap();
     R::Response::get(R::KEY.version(version), &mut input).unwrap()

@@ -149,7 +149,7 @@ async fn consume(nodes: &InProcessCluster, number: i32, name: &str) -> (Vec<Stri
         }
         for batch in split_batches(&bytes) {
             let batch = batch.unwrap();
-            let decompressed = batch.unpack(1 << 20).unwrap();
+            let decompressed = batch.decompress(1 << 20).unwrap();
             values.extend(
                 decompressed.records().map(|record| {
                     String::from_utf8(record.unwrap().value.unwrap().to_vec()).unwrap()

@@ -233,10 +233,10 @@ async fn open_transaction_survives_a_leader_change() {
     let (reader, ended) = tokio::join!(nodes.call(second, 11, &waiting), async {
         nodes
             .until(second, "the new leader's high watermark is settled", |_| {
-                partition(&nodes, second).mark_is_settled().is_ok()
+                partition(&nodes, second).check_high_watermark().is_ok()
             })
             .await;
-        assert_eq!(partition(&nodes, second).marks(None).unwrap().last_stable.get(), 1);
+        assert_eq!(partition(&nodes, second).offsets(None).unwrap().last_stable.get(), 1);
         end(&nodes, second, 8, false).await
     });
     assert_eq!((ended, summarize(&reader)), (ErrorCode::None, (4, vec![(8, 1)], vec![1, 2, 3])));

@@ -40,7 +40,7 @@ fn services_follow_the_cluster() {
             .is_ok()
     );
     sandbox.cluster("down copy").assert_success();
-    assert!(first.len() == 2 && first.iter().all(Process::lives), "a copy does not own them");
+    assert!(first.len() == 2 && first.iter().all(Process::is_alive), "a copy does not own them");
     first[0].signal(Signal::KILL).unwrap();
     assert!(first[0].wait_gone(TEST_TIMEOUT));
     assert!(
@@ -68,7 +68,7 @@ fn services_follow_the_cluster() {
             .map(|service| service["state"].as_str().unwrap())
             .collect();
         assert_eq!(
-            (found.join(" ").as_str(), before.iter().filter(|process| process.lives()).count()),
+            (found.join(" ").as_str(), before.iter().filter(|process| process.is_alive()).count()),
             (states, survivors),
             "{command}"
         );
@@ -82,7 +82,7 @@ fn services_follow_the_cluster() {
     fs::remove_file(sandbox.clusters().join("dev/registry.json")).unwrap();
     sandbox.cluster("kill 1").assert_success();
     sandbox.cluster("rm -y").assert_success();
-    assert!(!last[0].lives() && !sandbox.clusters().join("dev").exists());
+    assert!(!last[0].is_alive() && !sandbox.clusters().join("dev").exists());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use klog::log::DataFolder;
+use klog::log::DataDir;
 use rustix::process::geteuid;
 
 use crate::support::sandbox::Sandbox;
@@ -28,10 +28,10 @@ fn mode(path: &Path) -> u32 {
 fn data_dir_is_created_with_mode_0700() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("new/data");
-    drop(DataFolder::open(&data).unwrap());
+    drop(DataDir::open(&data).unwrap());
     assert_eq!(mode(&data), 0o700);
     fs::set_permissions(&data, Permissions::from_mode(0o750)).unwrap();
-    drop(DataFolder::open(&data).unwrap());
+    drop(DataDir::open(&data).unwrap());
     assert_eq!(mode(&data), 0o750);
 }
 
@@ -45,8 +45,7 @@ fn data_dir_that_another_user_could_have_planted_is_rejected() {
         return crate::support::skip("root");
     }
     drop(
-        DataFolder::open(&planted)
-            .expect("the owner is trusted if the parent is not world-writable"),
+        DataDir::open(&planted).expect("the owner is trusted if the parent is not world-writable"),
     );
     fs::set_permissions(shared.path(), Permissions::from_mode(0o1777)).unwrap();
     for data in [planted.join("below"), planted.clone()] {

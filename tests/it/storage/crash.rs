@@ -83,7 +83,7 @@ fn read_all(node: &Node, from: i64) -> BTreeMap<i64, u64> {
         for batch in split_batches(&blob) {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();
-            let decompressed = batch.unpack(usize::MAX).unwrap();
+            let decompressed = batch.decompress(usize::MAX).unwrap();
             for record in decompressed.records() {
                 let record = record.unwrap();
                 let offset = decompressed.offset_of(&record);

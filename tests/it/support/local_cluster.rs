@@ -154,7 +154,7 @@ impl LocalCluster {
             let blob = response.records.bytes().cloned().unwrap_or_default();
             for batch in split_batches(&blob).map(Result::unwrap) {
                 fetch_offset = batch.header().last_offset() + 1;
-                let decompressed = batch.unpack(1 << 20).unwrap();
+                let decompressed = batch.decompress(1 << 20).unwrap();
                 values.extend(decompressed.records().map(|record| {
                     String::from_utf8_lossy(record.unwrap().value.unwrap()).into_owned()
                 }));

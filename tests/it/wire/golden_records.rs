@@ -22,7 +22,7 @@ const DECOMPRESSED_MAX: usize = 1 << 24;
 /// Rebuilds a batch with klog's builder, at the same offsets.
 fn rebuild(batch: &BatchView<'_>) -> Vec<u8> {
     let like = batch.header();
-    let decompressed = batch.unpack(DECOMPRESSED_MAX).unwrap();
+    let decompressed = batch.decompress(DECOMPRESSED_MAX).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions {
         compression: like.attributes.compression().unwrap(),
         ..BatchOptions::default()
@@ -61,8 +61,8 @@ fn check_blob(name: &str, blob: &[u8]) -> (usize, usize) {
             let again = BatchView::first(&rebuilt).unwrap();
             again.check_crc().unwrap();
             assert_eq!(
-                again.unpack(DECOMPRESSED_MAX).unwrap().bytes(),
-                batch.unpack(DECOMPRESSED_MAX).unwrap().bytes(),
+                again.decompress(DECOMPRESSED_MAX).unwrap().bytes(),
+                batch.decompress(DECOMPRESSED_MAX).unwrap().bytes(),
                 "{name}"
             );
         }
@@ -168,7 +168,7 @@ fn dump(batch: &BatchView<'_>, position: usize, with_data: bool, out: &mut Vec<u
     assert!(!attributes.has_delete_horizon());
     out.extend(line.as_bytes());
     out.push(b'\n');
-    let decompressed = batch.unpack(DECOMPRESSED_MAX).unwrap();
+    let decompressed = batch.decompress(DECOMPRESSED_MAX).unwrap();
     for record in decompressed.records() {
         dump_record(&decompressed, &record.unwrap(), with_data, out);
     }

@@ -119,7 +119,7 @@ fn corrupt_batches_are_errors() {
             mutate(&mut changed, &mut rng);
             let peak = peak_of(|| {
                 let Ok(view) = BatchView::first(&changed) else { return };
-                let Ok(decompressed) = view.unpack(MAX_DECOMPRESSED) else { return };
+                let Ok(decompressed) = view.decompress(MAX_DECOMPRESSED) else { return };
                 for record in decompressed.records().flatten() {
                     record.headers.for_each(drop);
                 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klog::inspect::{self, BatchHeader, DataFolder, FolderError, FoundBatch, Partition, Piece};
+use klog::inspect::{self, BatchHeader, DataDir, DataDirError, FoundBatch, Partition, Piece};
 use klog::toolkit::format::internal::DecodedRecord;
 use klog::toolkit::format::jsonl::{self, Embed};
 use klog::toolkit::format::output::OutputFormat;
@@ -256,8 +256,8 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
         has_failed: false,
     };
     for partition in &partitions {
-        if let Err(error) = partition.check_whole() {
-            dumper.report_problem(&partition.folder, error);
+        if let Err(error) = partition.check_complete() {
+            dumper.report_problem(&partition.dir, error);
         }
         for segment in &partition.segments {
             dumper.dump_segment(partition, &segment.path)?;
@@ -336,7 +336,7 @@ impl Dumper {
                     format!("byte {position}: {bytes_len} bytes are not a valid batch: {reason}");
                 self.report_problem(path, problem);
             }
-            Piece::Room { .. } => {}
+            Piece::Preallocated { .. } => {}
         }
         Ok(())
     }
@@ -437,7 +437,7 @@ fn write_records(
             key: record.key,
             value: record.value,
             headers: &headers,
-            marks: LogOffsets { log_start: -1, last_stable: -1, high_watermark: -1 },
+            offsets: LogOffsets { log_start: -1, last_stable: -1, high_watermark: -1 },
             index: *index,
         };
         *index += 1;
@@ -497,14 +497,14 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "partitions");
     let mut progress = out.progress("verified", Some(partitions.len() as u64), Unit::Partitions);
     let mut problems_count = 0;
-    for problem in inspect::verify_data_folder(&args.dir)? {
+    for problem in inspect::verify_data_dir(&args.dir)? {
         out.warn(problem.to_string());
         problems_count += 1;
     }
 
     for (done, partition) in (1..).zip(&partitions) {
         let verified =
-            inspect::verify(partition).with_context(|| partition.folder.display().to_string());
+            inspect::verify(partition).with_context(|| partition.dir.display().to_string());
         progress.set(done);
         let verified = match verified {
             Ok(verified) => verified,
@@ -531,8 +531,8 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(SilentExit(FAILED).into());
     }
     let found = Failure::failed("damaged", count_of(problems_count as u64, "problem"));
-    let dir = inspect::data_folder(&args.dir, &partitions);
-    let hint = if DataFolder::is_in_use(&dir) {
+    let dir = inspect::data_dir(&args.dir, &partitions);
+    let hint = if DataDir::is_in_use(&dir) {
         "a broker is using this directory, and writes in progress can look like corruption; \
              verify again, or stop the broker first"
     } else {
@@ -549,7 +549,7 @@ fn reject_root(partitions: &[Partition]) -> Result<(), Failure> {
         return Ok(());
     }
     let non_root_owner = |partition: &Partition| {
-        Some((partition.folder.clone(), partition.folder.metadata().ok()?.uid()))
+        Some((partition.dir.clone(), partition.dir.metadata().ok()?.uid()))
             .filter(|(_, owner)| *owner != 0)
     };
     let Some((dir, owner)) = partitions.iter().find_map(non_root_owner) else {
@@ -570,7 +570,7 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
     let path = &args.dir;
     let ConfirmArgs { yes, dry_run } = args.confirm;
     let partitions = find_partitions(path)?;
-    let dir = inspect::data_folder(path, &partitions);
+    let dir = inspect::data_dir(path, &partitions);
     // Hold the lock until the end, so that no broker can start during the repair.
     let _lock = lock_for_repair(&dir, &partitions, dry_run)?;
 
@@ -617,17 +617,17 @@ fn lock_for_repair(
     dir: &Path,
     partitions: &[Partition],
     dry_run: bool,
-) -> anyhow::Result<Option<DataFolder>> {
+) -> anyhow::Result<Option<DataDir>> {
     let in_use = || {
         Failure::failed("in_use", format!("a broker is using {}", dir.display()))
             .hint("stop the broker first")
     };
     if dry_run {
-        return if DataFolder::is_in_use(dir) { Err(in_use().into()) } else { Ok(None) };
+        return if DataDir::is_in_use(dir) { Err(in_use().into()) } else { Ok(None) };
     }
     reject_root(partitions)?;
-    match DataFolder::open(dir) {
-        Err(FolderError::Locked { .. }) => Err(in_use().into()),
+    match DataDir::open(dir) {
+        Err(DataDirError::Locked { .. }) => Err(in_use().into()),
         opened => Ok(Some(opened?)),
     }
 }
@@ -645,10 +645,10 @@ fn repair_all(
     partitions: &[inspect::Partition],
     dry_run: bool,
 ) -> anyhow::Result<inspect::Repaired> {
-    let mut all = inspect::repair_data_folder(path, dry_run)?;
+    let mut all = inspect::repair_data_dir(path, dry_run)?;
     for partition in partitions {
         let repaired = inspect::repair(partition, dry_run)
-            .with_context(|| partition.folder.display().to_string())?;
+            .with_context(|| partition.dir.display().to_string())?;
         all.done.extend(repaired.done);
         all.left.extend(repaired.left);
     }

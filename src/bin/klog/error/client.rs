@@ -56,7 +56,7 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
         ClientError::CorruptRecords { .. } => failed("corrupt_records"),
         ClientError::UnknownTopic { topic } => failed("unknown_topic")
             .hint(format!("create it with 'klog topic create {topic}', or see 'klog topic list'")),
-        ClientError::Remade { .. } => {
+        ClientError::TopicRecreated { .. } => {
             failed("topic_remade").hint("run the command again to read the new topic")
         }
         ClientError::UnknownPartition { .. } => failed("unknown_partition"),

@@ -80,7 +80,7 @@ pub(super) fn failure(error: &ClusterError) -> Failure {
         ),
         ClusterError::PortKept { .. } => failed("port_kept")
             .hint("run 'klog cluster down', then 'klog cluster up' with the new port"),
-        ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
+        ClusterError::Io { .. } | ClusterError::StateNotSaved { .. } => failed("io"),
         ClusterError::StateFile { path, .. } => failed("state_file").hint(format!(
             "move {} away and run 'klog cluster up' to recover the nodes and their data; \
              {CONFIGS_LOST}",
@@ -107,7 +107,7 @@ pub(super) fn failure(error: &ClusterError) -> Failure {
              --name {}",
             shell_quote(name)
         )),
-        ClusterError::Died { last_words, .. } if last_words.contains("--first-user") => failed(
+        ClusterError::Died { log_tail, .. } if log_tail.contains("--first-user") => failed(
             NOT_STARTED,
         )
         .hint("local clusters have no --first-user: use --sasl MECHANISM, which generates a user"),
@@ -142,13 +142,13 @@ pub(super) fn failure(error: &ClusterError) -> Failure {
         ClusterError::NoController { .. } => failed("no_controller").hint(Hint::NoController),
         ClusterError::NoMajority { down, .. } => failed("no_majority")
             .hint(format!("{}, or 'klog cluster heal'", start_or_resume_hint(down))),
-        ClusterError::CutOff { .. } => {
+        ClusterError::Isolated { .. } => {
             failed("cut_off").hint("restore the network with 'klog cluster heal'")
         }
         ClusterError::TooFewVoters { down } => {
             failed("no_majority").hint(start_or_resume_hint(down))
         }
-        ClusterError::NotLetGo { id, .. } => failed("not_let_go").hint(format!(
+        ClusterError::VoterNotRemoved { id, .. } => failed("not_let_go").hint(format!(
             "check the voters with 'klog cluster quorum', then retry 'klog cluster decommission \
              {id}'"
         )),

@@ -119,7 +119,7 @@ impl Shutdown {
             let _guard = runtime.enter();
             listen()?
         };
-        let is_pending = signals.has_come()?;
+        let is_pending = signals.received_flag()?;
         let (sender, requested) = watch::channel(false);
         std::thread::Builder::new().spawn(move || {
             block_in_this_thread();

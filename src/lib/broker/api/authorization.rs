@@ -51,7 +51,7 @@ impl Context {
     /// Authorizes an operation. A denial is logged, and returns the error code for the response.
     #[inline]
     pub fn may(&self, operation: AclOperation, resource: AclResource<'_>) -> Result<(), ErrorCode> {
-        if self.has_right(operation, resource) {
+        if self.is_authorized(operation, resource) {
             Ok(())
         } else {
             Err(self.deny(operation, resource))
@@ -61,7 +61,7 @@ impl Context {
     /// Like [`Context::may`], but does not log a denial. Use it to filter a listing, or if another
     /// permission would also suffice. A caller that knows the cluster secret has all permissions.
     #[inline]
-    pub fn has_right(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
+    pub fn is_authorized(&self, operation: AclOperation, resource: AclResource<'_>) -> bool {
         let (kind, name) = resource.kind_and_name();
         let allows = |authorizer: &Authorizer| {
             authorizer.allows(
@@ -72,7 +72,7 @@ impl Context {
                 name,
             )
         };
-        self.inside || self.node.authorizer.as_ref().is_none_or(allows)
+        self.is_internal || self.node.authorizer.as_ref().is_none_or(allows)
     }
 
     #[cold]
@@ -101,7 +101,7 @@ impl Context {
                 ResourceKind::Topic,
             )
         };
-        if self.has_right(AclOperation::IdempotentWrite, AclResource::Cluster)
+        if self.is_authorized(AclOperation::IdempotentWrite, AclResource::Cluster)
             || self.node.authorizer.as_ref().is_none_or(allows_any)
         {
             return Ok(());
@@ -119,7 +119,7 @@ impl Context {
             .0
             .operations()
             .iter()
-            .filter(|operation| self.has_right(**operation, resource));
+            .filter(|operation| self.is_authorized(**operation, resource));
         allowed.map(|operation| 1 << operation.number()).sum()
     }
 }
@@ -163,7 +163,7 @@ pub fn check_not_locked_out(node: &Node) -> Result<(), StartError> {
             && node.image().access().acls.is_empty()
     };
     if node.authorizer.as_ref().is_some_and(is_locked) {
-        Err(StartError::NobodyMay)
+        Err(StartError::NoSuperUser)
     } else {
         Ok(())
     }

@@ -27,7 +27,7 @@ pub struct Context {
     pub user: Arc<str>,
     /// Whether SASL authentication is still in progress. No quota is charged until it completes,
     /// whatever the client id.
-    pub is_at_door: bool,
+    pub is_authenticating: bool,
     /// The client id from the request header, or an empty string.
     pub client_id: Arc<str>,
     /// Whether the client identified itself as based on librdkafka on this connection (KIP-511).
@@ -41,7 +41,7 @@ pub struct Context {
     pub local_name: Option<Arc<str>>,
     /// Whether the caller has proved the cluster secret, or is this node. Such a caller may do
     /// everything.
-    pub inside: bool,
+    pub is_internal: bool,
     /// The authenticated node that sent the request. It is `None` for clients, whatever replica id
     /// they claim.
     pub peer: Option<BrokerId>,
@@ -63,13 +63,13 @@ impl Context {
             node,
             listener,
             user: ANONYMOUS.into(),
-            is_at_door: false,
+            is_authenticating: false,
             client_id: "".into(),
             is_librdkafka: Arc::default(),
             client_host: format!("/{}", from.to_canonical()).into(),
             local_addr,
             local_name: None,
-            inside: false,
+            is_internal: false,
             peer: None,
             via: None,
             sent: None,
@@ -78,7 +78,7 @@ impl Context {
 
     /// Returns whether quotas may apply to this request.
     pub fn has_quotas(&self) -> bool {
-        self.node.quotas.in_force() && !self.is_at_door
+        self.node.quotas.in_force() && !self.is_authenticating
     }
 
     /// Returns the client's id and host.
@@ -95,11 +95,11 @@ impl Context {
 
     /// Returns whether the caller is a tool that knows the cluster secret, such as the launcher.
     pub(crate) fn is_operator(&self) -> bool {
-        self.inside && self.peer.is_none() && self.via.is_none()
+        self.is_internal && self.peer.is_none() && self.via.is_none()
     }
 
     /// Returns the node to which the client sent the request.
-    pub fn asked(&self) -> BrokerId {
+    pub fn addressed_broker(&self) -> BrokerId {
         self.via.unwrap_or(self.node.id())
     }
 
@@ -108,7 +108,7 @@ impl Context {
     ///
     /// If the requested state already exists, the handler then reports success. The first attempt
     /// may have produced it, and there is no way to tell.
-    pub fn is_sent_again(&self) -> bool {
+    pub fn is_retry(&self) -> bool {
         self.sent.is_some_and(|(_, earlier_count)| earlier_count > 0)
     }
 
@@ -138,7 +138,7 @@ impl Context {
             0 => self.node.listeners.first().is_some_and(|first| first.name == self.listener.name),
             count => count == 1 && self.node.listeners.len() == 1,
         };
-        if has_no_choice || self.inside || self.via.is_some() {
+        if has_no_choice || self.is_internal || self.via.is_some() {
             return broker.advertised.clone();
         }
         if !broker.fenced {

@@ -165,7 +165,7 @@ pub fn begin(
     }
     let began = Instant::now();
     let reply = route(cx, frame, out, coalescer);
-    cx.node.quotas.note_time(cx, began.elapsed());
+    cx.node.quotas.record_time(cx, began.elapsed());
     Ok(match reply? {
         // Work on another thread is charged by that thread.
         reply @ (Reply::Done | Reply::Suspended(_)) => reply,
@@ -181,7 +181,7 @@ fn route(
     coalescer: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     let request_bytes = frame.len();
-    let mut body = if cx.inside { Reader::new(frame) } else { Reader::of_client(frame) };
+    let mut body = if cx.is_internal { Reader::new(frame) } else { Reader::of_client(frame) };
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
     let version = header.version;
     let client_id = header.client_id.as_deref().unwrap_or_default();
@@ -192,7 +192,7 @@ fn route(
     let api = ApiKey::try_from(header.key)
         .map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
     let responder = Responder::new(cx, api, &header, request_bytes);
-    if cx.inside {
+    if cx.is_internal {
         let reply = if internal::serves(api) {
             api.checked_version(version).map_err(|_| Close)?;
             internal::begin(cx, responder, body, out, coalescer)?
@@ -234,7 +234,7 @@ fn serve(
     if is_supported(api, version) {
         // The metadata of an isolated node may be stale. Closing the connection makes the client
         // try another broker.
-        if api == ApiKey::Metadata && cx.node.quorum.is_cut_off() {
+        if api == ApiKey::Metadata && cx.node.quorum.is_isolated() {
             return Err(Close);
         }
         if forward::is_forwarded(api) {

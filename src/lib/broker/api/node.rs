@@ -27,7 +27,7 @@ use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterImage;
-use crate::log::DataFolder;
+use crate::log::DataDir;
 use crate::types::{BrokerId, Clock, SystemClock, TopicPartition};
 
 /// The parts of a running node. Request handlers reach it through
@@ -38,7 +38,7 @@ pub struct Node {
     /// The node's clock.
     pub clock: SystemClock,
     /// The data directory, locked while the node is alive.
-    pub folder: Arc<DataFolder>,
+    pub data_dir: Arc<DataDir>,
     /// The health of the disk.
     pub disk: Disk,
     /// This node's view of the cluster metadata.
@@ -62,7 +62,7 @@ pub struct Node {
     /// Connections to the other nodes.
     pub peers: Arc<Peers>,
     /// Request metrics, if the node has an HTTP listener.
-    pub meter: Option<RequestMetrics>,
+    pub request_metrics: Option<RequestMetrics>,
     /// Connections and background tasks.
     pub tasks: Tasks,
     /// Sends commands to the active controller.

@@ -31,7 +31,7 @@ pub struct Mutations<T> {
     /// The items within the quota.
     pub allowed: Vec<T>,
     /// The items that exceed the quota.
-    pub refused: Vec<T>,
+    pub throttled: Vec<T>,
     /// The charge for the allowed items.
     pub charge: Charge,
 }
@@ -70,7 +70,7 @@ fn quota_client(cx: &Context) -> QuotaClient<'_> {
 impl Quotas {
     /// Charges a request and its response, and returns the throttle time in milliseconds.
     pub fn settle(&self, cx: &Context, clock: &SystemClock, usage: &RequestUsage) -> u32 {
-        if cx.inside {
+        if cx.is_internal {
             return 0;
         }
         let now = clock.tick();
@@ -97,7 +97,7 @@ impl Quotas {
 
     /// Returns the most that a client's quota allows in one fetch, if it has a quota.
     pub fn fetch_bytes_max(&self, cx: &Context) -> Option<usize> {
-        if !self.in_force() || cx.inside {
+        if !self.in_force() || cx.is_internal {
             return None;
         }
         let bytes_max = self.state().ledger.read_bytes_max(quota_client(cx))?;
@@ -108,7 +108,7 @@ impl Quotas {
     /// Returns whether a client is over its fetch quota, counting all its connections.
     pub fn has_read_too_much(&self, cx: &Context, now: Tick) -> bool {
         self.in_force()
-            && !cx.inside
+            && !cx.is_internal
             && self.state().ledger.spend(now, QuotaKey::ConsumerByteRate, quota_client(cx), 0.0) > 0
     }
 
@@ -122,8 +122,8 @@ impl Quotas {
         partitions: impl Fn(&T) -> usize,
     ) -> Mutations<T> {
         let mut mutations =
-            Mutations { allowed: Vec::new(), refused: Vec::new(), charge: Charge::default() };
-        if !self.in_force() || cx.inside {
+            Mutations { allowed: Vec::new(), throttled: Vec::new(), charge: Charge::default() };
+        if !self.in_force() || cx.is_internal {
             return Mutations { allowed: items, ..mutations };
         }
 
@@ -140,7 +140,7 @@ impl Quotas {
                     throttle_ms
                 }
                 Err(throttle_ms) => {
-                    mutations.refused.push(item);
+                    mutations.throttled.push(item);
                     throttle_ms
                 }
             };
@@ -151,8 +151,8 @@ impl Quotas {
 
     /// Charges the thread time that a request used. It affects the throttle time of the next
     /// response.
-    pub fn note_time(&self, cx: &Context, elapsed: Duration) {
-        if !cx.inside {
+    pub fn record_time(&self, cx: &Context, elapsed: Duration) {
+        if !cx.is_internal {
             let now = cx.node.clock.tick();
             self.state().ledger.spend(
                 now,
@@ -171,7 +171,7 @@ impl Quotas {
         Box::pin(std::future::poll_fn(move |task| {
             let began = Instant::now();
             let polled: Poll<_> = work.as_mut().poll(task);
-            cx.node.quotas.note_time(&cx, began.elapsed());
+            cx.node.quotas.record_time(&cx, began.elapsed());
             polled
         }))
     }

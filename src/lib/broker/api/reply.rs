@@ -250,7 +250,7 @@ impl Responder {
 }
 
 fn metrics_of(cx: &Context) -> Option<&RequestMetrics> {
-    if cx.inside { None } else { cx.node.meter.as_ref() }
+    if cx.is_internal { None } else { cx.node.request_metrics.as_ref() }
 }
 
 #[inline]

@@ -110,7 +110,7 @@ impl Maintenance {
             // Sleep in steps, because `log.cleaner.backoff.ms` may be lowered during the wait.
             while backs_off
                 && let left_ms @ 1.. = began
-                    .plus_ms(self.metadata.config().cleaner_rest_ms)
+                    .plus_ms(self.metadata.config().cleaner_backoff_ms)
                     .ms_since(self.clock.tick())
             {
                 tokio::time::sleep(Duration::from_millis(left_ms).min(HOUSEKEEPING_INTERVAL)).await;
@@ -188,8 +188,10 @@ impl Maintenance {
     /// Checkpoints high watermarks and log start offsets, which change more often.
     pub async fn offset_checkpoints(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(Duration::from_millis(self.metadata.config().mark_checkpoint_ms))
-                .await;
+            tokio::time::sleep(Duration::from_millis(
+                self.metadata.config().high_watermark_checkpoint_ms,
+            ))
+            .await;
             self.partitions.checkpoint_offsets().await;
         }
     }
@@ -201,7 +203,7 @@ impl Maintenance {
             tokio::time::sleep(TRIM_INTERVAL).await;
             let trimmed = self.supervisor.spawn_blocking("memory trimming", move || {
                 // If the memory use cannot be read, nothing is trimmed.
-                let _ = memory.give_back();
+                let _ = memory.release_free_pages();
                 memory
             });
             memory = trimmed.await.unwrap_or_default();

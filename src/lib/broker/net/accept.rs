@@ -156,7 +156,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
         wait_until_below_limit(&node, &connections, descriptor_limit).await;
         let next = host::select! {
             next = accept_next(&mut listeners) => Some(next),
-            () = node.quorum.cut_off_comes_to(true) => None,
+            () = node.quorum.wait_for_isolation(true) => None,
         };
         let closed = match next {
             Some((Ok((stream, peer)), listener)) => {
@@ -169,7 +169,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
                 for (socket, ..) in &closed {
                     let _ = os::socket::stop_listening(socket);
                 }
-                node.quorum.cut_off_comes_to(false).await;
+                node.quorum.wait_for_isolation(false).await;
                 closed
             }
             // The socket is no longer listening. Fault injection does that to redirect clients

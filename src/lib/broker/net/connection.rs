@@ -91,7 +91,7 @@ pub async fn serve(
                 };
                 cx.user = user.into();
             }
-            cx.local_name = transport.asked_for().map(Into::into);
+            cx.local_name = transport.server_name().map(Into::into);
             transport
         }
     };
@@ -134,7 +134,7 @@ pub async fn serve_internal(
     };
     let Some(first) = node.listeners.first().cloned() else { return };
     let cx = Context {
-        inside: true,
+        is_internal: true,
         peer: peer_id,
         ..Context::of_client(node, first, peer.ip(), local_addr)
     };
@@ -142,7 +142,7 @@ pub async fn serve_internal(
         cx,
         Transport::new(stream, tls),
         ConnectionKind::Internal { gate, number, user_timeout: UserTimeout::default() },
-        Limits { frame_bytes_max: limits::ANSWER_BYTES_MAX, idle_max: None },
+        Limits { frame_bytes_max: limits::RESPONSE_BYTES_MAX, idle_max: None },
         None,
     )
     .await;
@@ -416,7 +416,8 @@ impl Connection {
         }
 
         self.wait_for_faults().await;
-        if let (ConnectionKind::Client, Some(metrics)) = (&self.kind, &self.cx.node.meter) {
+        if let (ConnectionKind::Client, Some(metrics)) = (&self.kind, &self.cx.node.request_metrics)
+        {
             metrics.sent(self.outbox.waiting());
         }
 
@@ -529,7 +530,7 @@ impl Connection {
         }
 
         let mut reply =
-            dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.coalescer)?;
+            dispatch::begin(&mut self.cx, frame, self.outbox.responses(), &mut self.coalescer)?;
         loop {
             match reply {
                 Reply::Done => return self.write_coalesced().await,
@@ -549,7 +550,7 @@ impl Connection {
                 Reply::Suspended(work) => {
                     self.flush_before_wait().await?;
                     let resume = work.await;
-                    reply = resume(self.outbox.answers(), &mut self.coalescer)?;
+                    reply = resume(self.outbox.responses(), &mut self.coalescer)?;
                 }
             }
         }
@@ -587,7 +588,7 @@ impl Connection {
             match reply {
                 Ok(Reply::Done) => {
                     if responses.is_empty() {
-                        self.outbox.answers().throttle(responses.throttle_ms());
+                        self.outbox.responses().throttle(responses.throttle_ms());
                     } else {
                         self.pending.push_back(Slot::Ready(responses));
                         if self.unpolled_count > 0 {

@@ -68,8 +68,8 @@ async fn handshake(
     let _ = enable_dead_peer_detection(stream);
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
-    node.peers.heard(peer);
-    let is_persistent = admitted.lane == PeerConnectionClass::Raft;
+    node.peers.record_contact(peer);
+    let is_persistent = admitted.class == PeerConnectionClass::Raft;
     let incoming = match admitted.address {
         Some(address) if is_persistent => Some(IncomingPeer { id: peer, address }),
         Some(_) | None => None,

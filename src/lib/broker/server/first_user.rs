@@ -20,13 +20,13 @@ pub async fn create(node: &Node) -> Result<(), StartError> {
     if users.is_empty() {
         // A client of an open listener can create users for the other listeners.
         let is_open = node.listeners.iter().any(|listener| listener.needs_no_users());
-        return if is_open || has_users() { Ok(()) } else { Err(StartError::NobodyCanLogIn) };
+        return if is_open || has_users() { Ok(()) } else { Err(StartError::NoCredentials) };
     }
     if !has_users() {
         let changes = users.iter().flat_map(|(name, password)| {
             Mechanism::ALL.map(|mechanism| credential(name, password, mechanism))
         });
-        let command = Command::MakeFirstUser(changes.collect());
+        let command = Command::CreateFirstUser(changes.collect());
         node.controller_client.control(command).await.map_err(|error| {
             StartError::Failed(format!("cannot create the first user: {error}"))
         })?;

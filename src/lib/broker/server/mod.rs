@@ -199,7 +199,7 @@ impl Server {
             "the client listener",
             accept(clients, node.clone(), server.connections.clone()).boxed(),
         );
-        if let Some(metrics) = &node.meter {
+        if let Some(metrics) = &node.request_metrics {
             metrics.set_joined();
         }
 
@@ -343,7 +343,7 @@ impl Server {
     /// Dropping the future is like dropping the server.
     pub fn stop(self) -> BoxFuture<'static, Result<(), PartitionsError>> {
         let supervisor = self.node.tasks.supervisor().clone();
-        let path = self.node.folder.path().to_owned();
+        let path = self.node.data_dir.path().to_owned();
         Box::pin(async move {
             let closed =
                 supervisor.clone().critical("shutdown", self.close().boxed()).await.flatten();

@@ -108,12 +108,12 @@ async fn a_panic_under_a_partition_lock_stops_the_node_and_keeps_the_checkpoints
         .await;
         assert!(
             server.node.partitions.checkpoint().is_err()
-                && server.node.partitions.checkpoint_marks().is_err()
+                && server.node.partitions.checkpoint_watermarks().is_err()
         );
         assert_eq!(
             server
                 .node
-                .folder
+                .data_dir
                 .read_checkpoint(crate::log::Checkpoint::HighWatermark)
                 .expect("reads")
                 .len(),

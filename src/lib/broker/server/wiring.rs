@@ -35,7 +35,7 @@ use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::config::{BrokerConfig, cordon};
 use crate::host;
-use crate::log::DataFolder;
+use crate::log::DataDir;
 use crate::types::{BrokerId, Clock as _, SystemClock, Uuid, limits};
 
 /// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.
@@ -51,9 +51,9 @@ pub fn open(
     let has_authentication = listeners.iter().any(|listener| listener.authenticates_clients());
     let first_user = if has_authentication { config.first_user.as_ref() } else { None };
     let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
-    let dir = Arc::new(DataFolder::open(&config.data)?);
+    let dir = Arc::new(DataDir::open(&config.data)?);
     discard_if_outdated(dir.path())
-        .map_err(|error| StartError::Note { path: dir.path().to_owned(), error })?;
+        .map_err(|error| StartError::EpochFile { path: dir.path().to_owned(), error })?;
     let metadata = Metadata::open(&config, &dir)?;
     let settings = metadata.config();
     let incarnation = random_id();
@@ -63,7 +63,7 @@ pub fn open(
         internal_address,
         config.cluster.as_ref().map(|cluster| cluster.secret.clone()),
     );
-    peers.joined(metadata.noted_cluster().unwrap_or(Uuid::ZERO));
+    peers.joined(metadata.stored_cluster_id().unwrap_or(Uuid::ZERO));
     let (quorum, parts) =
         QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, dir.path())?;
     let partitions = Partitions::new(config.node_id, Arc::clone(&dir));
@@ -119,10 +119,10 @@ pub fn open(
     let fetch_history = FetchHistory::from_environment(clock.wall());
 
     let node = Node {
-        meter: config.http.is_some().then(RequestMetrics::new),
+        request_metrics: config.http.is_some().then(RequestMetrics::new),
         config,
         clock,
-        folder: dir,
+        data_dir: dir,
         disk: Disk::default(),
         metadata,
         quorum,
@@ -193,7 +193,7 @@ pub fn controller(node: &Node) -> Controller {
         metadata: node.metadata.clone(),
         quorum: node.quorum.clone(),
         peers: node.peers.clone(),
-        dir: node.folder.clone(),
+        dir: node.data_dir.clone(),
         notices: node.partitions.shared_notices(),
         watchdog: node.partitions.watchdog().clone(),
     }
@@ -263,7 +263,7 @@ fn request_pools() -> RequestPools {
     RequestPools {
         cpu: BlockingPool::for_memory_limit(crate::os::memory_limit()),
         overflow: BlockingPool::one_per_core(),
-        lookups: BlockingPool::new(limits::LOOK_UPS_AT_ONCE_MAX),
+        lookups: BlockingPool::new(limits::LOOKUPS_AT_ONCE_MAX),
         passwords: BlockingPool::one_per_core(),
     }
 }

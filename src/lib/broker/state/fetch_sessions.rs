@@ -39,7 +39,7 @@ pub struct FetchContext {
 
 impl FetchContext {
     /// Creates the context of a request that names all its partitions.
-    pub fn whole(kind: FetchKind, wanted: Vec<(TopicRef, RequestPartition)>) -> FetchContext {
+    pub fn full(kind: FetchKind, wanted: Vec<(TopicRef, RequestPartition)>) -> FetchContext {
         FetchContext { kind, wanted, round: None }
     }
 }
@@ -192,14 +192,14 @@ impl FetchSessions {
         match request.session_epoch {
             FINAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(FetchContext::whole(
+                Ok(FetchContext::full(
                     FetchKind::Sessionless,
                     FetchSessions::wanted(request, by_id),
                 ))
             }
             INITIAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(FetchContext::whole(FetchKind::Full, FetchSessions::wanted(request, by_id)))
+                Ok(FetchContext::full(FetchKind::Full, FetchSessions::wanted(request, by_id)))
             }
             _ => self.open_incremental(now, request, by_id),
         }
@@ -262,7 +262,7 @@ impl FetchSessions {
 
         if session.positions.is_empty() {
             self.sessions.remove(&id);
-            return Ok(FetchContext::whole(FetchKind::Sessionless, Vec::new()));
+            return Ok(FetchContext::full(FetchKind::Sessionless, Vec::new()));
         }
 
         session.last_used = now;

@@ -78,7 +78,7 @@ impl Listener {
 
     /// Returns whether clients can authenticate, with SASL or a certificate.
     pub(crate) fn authenticates_clients(&self) -> bool {
-        !self.sasl.is_empty() || self.tls.as_ref().is_some_and(Tls::asks_clients)
+        !self.sasl.is_empty() || self.tls.as_ref().is_some_and(Tls::requests_client_certificates)
     }
 }
 

@@ -19,7 +19,7 @@ use crate::broker::storage::partitions::{ReconcileTarget, Topic};
 use crate::config::{BrokerConfig, Layers, Settings, cordon};
 use crate::controller::{Broker, ClusterImage, Resource};
 use crate::host;
-use crate::log::{DataFolder, FolderMeta};
+use crate::log::{DataDir, MetaProperties};
 use crate::replica::ReplicaError;
 use crate::types::files::{DIVERGED_QUORUM, OLD_METADATA, OUTDATED, QUORUM, QUORUM_LOG};
 use crate::types::{BrokerId, Clock, PartitionIndex, Uuid};
@@ -58,7 +58,7 @@ pub struct Metadata {
     pub(crate) fixed: Arc<Settings>,
     node_id: BrokerId,
     /// The contents of `meta.properties` at startup.
-    meta: Arc<Option<FolderMeta>>,
+    meta: Arc<Option<MetaProperties>>,
     /// See [`is_rejoining`].
     is_rejoining: bool,
     config: Arc<RwLock<Arc<BrokerConfig>>>,
@@ -70,7 +70,7 @@ pub struct Metadata {
 impl Metadata {
     /// Checks that the data directory belongs to this node and that starting would not destroy its
     /// data. The image starts empty.
-    pub fn open(config: &ServerConfig, dir: &DataFolder) -> Result<Metadata, MetadataError> {
+    pub fn open(config: &ServerConfig, dir: &DataDir) -> Result<Metadata, MetadataError> {
         if dir.path().join(KAFKAS_LOG).exists() {
             return Err(MetadataError::OfKafka { path: dir.path().to_owned() });
         }
@@ -125,7 +125,7 @@ impl Metadata {
 
     /// Returns the cluster id that `meta.properties` had at startup, unless the node has discarded
     /// that cluster's metadata by itself.
-    pub fn noted_cluster(&self) -> Option<Uuid> {
+    pub fn stored_cluster_id(&self) -> Option<Uuid> {
         if self.is_rejoining {
             return None;
         }
@@ -147,18 +147,18 @@ impl Metadata {
 
     /// Checks that the data directory belongs to `cluster`, or writes `meta.properties` if the
     /// directory is new.
-    pub fn join(&self, dir: &DataFolder, cluster: Uuid) -> Result<(), MetadataError> {
+    pub fn join(&self, dir: &DataDir, cluster: Uuid) -> Result<(), MetadataError> {
         match dir.read_meta()? {
             Some(meta) if meta.cluster_id == cluster.to_string() => Ok(()),
             Some(meta) if self.is_rejoining => {
-                Ok(dir.write_meta(&FolderMeta { cluster_id: cluster.to_string(), ..meta })?)
+                Ok(dir.write_meta(&MetaProperties { cluster_id: cluster.to_string(), ..meta })?)
             }
             Some(meta) => {
                 let path = dir.path().to_owned();
                 Err(MetadataError::OtherCluster { path, found: meta.cluster_id, own: cluster })
             }
             None => {
-                let meta = FolderMeta {
+                let meta = MetaProperties {
                     node: self.node_id,
                     cluster_id: cluster.to_string(),
                     directory_id: random_id(),

@@ -57,7 +57,7 @@ impl Tls {
     }
 
     /// Returns whether the listener requests client certificates.
-    pub fn asks_clients(&self) -> bool {
+    pub fn requests_client_certificates(&self) -> bool {
         set(&self.settings, CLIENT_AUTH).is_some_and(|client_auth| client_auth.trim() != "none")
     }
 

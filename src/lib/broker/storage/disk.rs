@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::DataFolder;
+use crate::log::DataDir;
 use crate::os::{DiskSpace, disk_space, is_unwritable};
 use crate::types::limits;
 
@@ -71,7 +71,7 @@ impl Disk {
 
     /// Checks the disk and publishes its state. `is_faltering` is whether the caller has seen
     /// persistent I/O errors or a hung flush.
-    pub(crate) fn check(&self, dir: &DataFolder, is_faltering: bool) -> DiskState {
+    pub(crate) fn check(&self, dir: &DataDir, is_faltering: bool) -> DiskState {
         let state = if dir.is_failing() {
             DiskState::Failing
         } else if is_unwritable(dir.path()) || dir.check_in_place().is_err() {
@@ -136,11 +136,11 @@ fn has_free_space(path: &Path, was_full: bool) -> bool {
     // Hysteresis: a full disk needs twice the minimum to recover, so that the state does not flap.
     let factor = if was_full { 2 } else { 1 };
     let has_files = |space: DiskSpace| {
-        space.files_usable.is_none_or(|usable| usable >= factor * limits::DISK_ROOM_FILES_MIN)
+        space.files_usable.is_none_or(|usable| usable >= factor * limits::DISK_FREE_FILES_MIN)
     };
     // A file system that reports no size is assumed to have space.
     let reported = disk_space(path).ok().filter(|space| space.bytes_total > 0);
     reported.is_none_or(|space| {
-        space.bytes_usable >= factor * limits::DISK_ROOM_BYTES_MIN && has_files(space)
+        space.bytes_usable >= factor * limits::DISK_FREE_BYTES_MIN && has_files(space)
     })
 }

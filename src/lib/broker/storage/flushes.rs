@@ -62,7 +62,7 @@ impl Flushes {
         let partition = Arc::clone(partition);
         let Flushes { supervisor, threads, running } = self.clone();
         FlushHandle(self.supervisor.spawn("a log flush", async move {
-            let _guard = partition.flush_turn().await;
+            let _guard = partition.lock_flush().await;
             // The previous flush covered everything that was appended before it started.
             if partition.with_log(|log| log.recovery_point() >= end) == Some(true) {
                 return true;

@@ -25,7 +25,7 @@ use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::notices::LogOperation;
 use crate::controller::Trim;
 use crate::log::{
-    AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidateRules,
+    AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidationConfig,
     VerificationGuard,
 };
 use crate::partition::{
@@ -45,8 +45,8 @@ use activity::Membership;
 use sync::SyncTracker;
 
 pub use crate::partition::{
-    CopyError, DeleteRecordsError, FetchResult, FetcherAction, FetchingFollower, Isolation,
-    LeaderFetchResult, PartitionOffsets, PartitionReadError, ReadParams, ReadPhase, Reader,
+    DeleteRecordsError, FetchResult, FetcherAction, FetchingFollower, Isolation, LeaderFetchResult,
+    PartitionOffsets, PartitionReadError, ReadParams, ReadPhase, Reader, ReplicaFetchError,
     WriteError, Written,
 };
 pub(crate) use activity::{Activity, PartitionSet, ReplicaOffsets};
@@ -60,10 +60,10 @@ pub struct Partition {
     topic_id: TopicId,
     driver: Mutex<Driver<BrokerObserver>>,
     /// Outside the driver's lock, so that batches are validated without it.
-    rules: RwLock<Arc<ValidateRules>>,
+    rules: RwLock<Arc<ValidationConfig>>,
     /// Wakes the task that flushes the closed segments of all partitions.
     rolled: Arc<Notify>,
-    /// See [`Partition::flush_turn`].
+    /// See [`Partition::lock_flush`].
     flushing: tokio::sync::Mutex<()>,
     /// Held during a compaction pass, because passes share a work directory.
     compacting: Mutex<()>,
@@ -123,7 +123,7 @@ impl Partition {
     }
 
     /// Returns the config for validating produced batches.
-    pub fn rules(&self) -> Arc<ValidateRules> {
+    pub fn rules(&self) -> Arc<ValidationConfig> {
         Arc::clone(&self.rules.read().unwrap_or_else(poisoned))
     }
 
@@ -153,7 +153,7 @@ impl Partition {
     /// Like [`Partition::append`], but may buffer the batch to write it together with the following
     /// ones.
     /// No response may be sent until [`Partition::publish`] has succeeded.
-    pub fn gather(
+    pub fn append_buffered(
         self: &Arc<Self>,
         batch: &ValidBatch,
         acks: Acks,
@@ -183,7 +183,7 @@ impl Partition {
 
     /// Returns whether this broker is the leader and lacks an earlier batch of this batch's
     /// producer.
-    pub fn misses_before(&self, batch: &BatchHeader) -> bool {
+    pub fn lacks_earlier_batch(&self, batch: &BatchHeader) -> bool {
         let driver = self.lock();
         driver.replica().check_leader(None).is_ok()
             && driver.log().is_some_and(|log| !log.is_in_sequence(batch))
@@ -227,7 +227,7 @@ impl Partition {
             if let Ok(outcome) = tokio::time::timeout_at(until, &mut receiver).await {
                 return outcome.unwrap_or(Outcome::LeaderChanged);
             }
-            self.ring(deadline);
+            self.handle_timeout(deadline);
             receiver.await.unwrap_or(Outcome::LeaderChanged)
         }
     }
@@ -292,20 +292,20 @@ impl Partition {
 
     /// Fails while a new leader's high watermark may be behind the previous leader's. See
     /// [`Replica::check_high_watermark`].
-    pub fn mark_is_settled(&self) -> Result<(), ReplicaError> {
+    pub fn check_high_watermark(&self) -> Result<(), ReplicaError> {
         self.lock().replica().check_high_watermark()
     }
 
     /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
-    pub fn marks(
+    pub fn offsets(
         &self,
         epoch: Option<LeaderEpoch>,
     ) -> Result<PartitionOffsets, PartitionReadError> {
         self.lock().leader_offsets(epoch)
     }
 
-    /// Like [`Partition::marks`], but also succeeds on a follower.
-    pub fn marks_of_any(
+    /// Like [`Partition::offsets`], but also succeeds on a follower.
+    pub fn local_offsets(
         &self,
         epoch: Option<LeaderEpoch>,
     ) -> Result<PartitionOffsets, PartitionReadError> {
@@ -351,7 +351,7 @@ impl Partition {
 
     /// Like [`Partition::with_log`], for data that may not be in the page cache. Blocks, without
     /// the lock, while that is loaded.
-    pub fn look_up<R>(
+    pub fn with_uncached_log<R>(
         &self,
         query: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>,
     ) -> Result<R, PartitionReadError> {
@@ -402,23 +402,23 @@ impl Partition {
 
     /// Returns the next replica fetch and the local log start offset; `None` unless this replica
     /// follows a leader.
-    pub fn copy_ask(&self) -> Option<(FollowerFetch, Offset)> {
+    pub fn next_fetch(&self) -> Option<(FollowerFetch, Offset)> {
         self.lock().next_fetch()
     }
 
     /// Applies the leader's response to a replica fetch. Blocks briefly if the log must be
     /// truncated.
-    pub fn copied(
+    pub fn apply_fetch_response(
         self: &Arc<Self>,
         request: &FollowerFetch,
         response: LeaderFetchResult<'_>,
         tick: Tick,
         now: WallMs,
-    ) -> Result<FetcherAction, CopyError> {
+    ) -> Result<FetcherAction, ReplicaFetchError> {
         self.handle_fetch_response(request, response, None, tick, now)
     }
 
-    /// [`Partition::copied`] with the leader's compaction state.
+    /// [`Partition::apply_fetch_response`] with the leader's compaction state.
     pub(crate) fn handle_fetch_response(
         &self,
         request: &FollowerFetch,
@@ -426,7 +426,7 @@ impl Partition {
         compaction: Option<LeaderCompaction>,
         tick: Tick,
         now: WallMs,
-    ) -> Result<FetcherAction, CopyError> {
+    ) -> Result<FetcherAction, ReplicaFetchError> {
         let (next, jobs) =
             self.lock().handle_fetch_response(request, response, compaction, tick, now)?;
         self.spawn(jobs);
@@ -472,7 +472,7 @@ impl Partition {
     }
 
     /// Applies the result of the ISR proposal that was made in these epochs.
-    pub fn isr_answered(
+    pub fn handle_isr_response(
         &self,
         tick: Tick,
         leader_epoch: LeaderEpoch,
@@ -483,17 +483,17 @@ impl Partition {
     }
 
     /// Records that another broker's process has exited.
-    pub fn died(&self, tick: Tick, id: BrokerId) {
+    pub fn handle_broker_exit(&self, tick: Tick, id: BrokerId) {
         self.lock().handle_broker_exit(tick, id);
     }
 
     /// Sets whether this broker is isolated from the rest of the cluster.
-    pub fn cut_off(&self, tick: Tick, cut_off: bool) {
-        self.lock().set_isolated(tick, cut_off);
+    pub fn set_isolated(&self, tick: Tick, is_isolated: bool) {
+        self.lock().set_isolated(tick, is_isolated);
     }
 
     /// Fires the timers that are due and returns the next deadline.
-    pub fn ring(&self, tick: Tick) -> Option<Tick> {
+    pub fn handle_timeout(&self, tick: Tick) -> Option<Tick> {
         self.lock().handle_timeout(tick)
     }
 

@@ -28,7 +28,7 @@ use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
 use crate::controller::{self, ClusterImage};
 use crate::host::{HashMap, Instant};
 use crate::log::{
-    DataFolder, FolderError, Journal, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal,
+    DataDir, DataDirError, Journal, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal,
     Shutdown,
 };
 use crate::partition::{active_brokers, assignment_of};
@@ -101,7 +101,7 @@ pub struct Partitions {
 
 struct Shared {
     me: BrokerId,
-    dir: Arc<DataFolder>,
+    dir: Arc<DataDir>,
     table: RwLock<Arc<Table>>,
     replication: Replication,
     /// For each coordinator topic, a signal that its leaders may have changed.
@@ -217,7 +217,7 @@ impl Reconciled {
 
 impl Partitions {
     /// Creates an empty table for a data directory. No partition is opened yet.
-    pub fn new(me: BrokerId, dir: Arc<DataFolder>) -> Partitions {
+    pub fn new(me: BrokerId, dir: Arc<DataDir>) -> Partitions {
         let notices = Arc::new(Notices::for_node(me));
         let activity = Arc::<Activity>::default();
         let shared = Shared {
@@ -265,7 +265,7 @@ impl Partitions {
     }
 
     /// The data directory.
-    pub(crate) fn dir(&self) -> &DataFolder {
+    pub(crate) fn dir(&self) -> &DataDir {
         &self.shared.dir
     }
 
@@ -303,9 +303,9 @@ impl Partitions {
 
     /// Tells all partitions whether this node is isolated, in which case other nodes may have taken
     /// over as leaders.
-    pub fn cut_off(&self, tick: Tick, cut_off: bool) {
+    pub fn set_isolated(&self, tick: Tick, is_isolated: bool) {
         for partition in self.table().partitions() {
-            partition.cut_off(tick, cut_off);
+            partition.set_isolated(tick, is_isolated);
         }
         // A coordinator that could not load during the isolation tries again.
         for (_, moved) in &self.shared.leader_changes {
@@ -363,14 +363,14 @@ impl Partitions {
     ///
     /// Returns the logs that have lost committed records. The controller must learn of
     /// them before this node may lead. Every start finds them again until
-    /// [`Partitions::checkpoint_marks`] has run.
+    /// [`Partitions::checkpoint_watermarks`] has run.
     pub fn open(
         &self,
         wanted: &ReconcileTarget<'_>,
         removed: &Deletions,
     ) -> Result<IncompleteLogs, PartitionsError> {
         self.shared.dir.check_maps()?;
-        self.shared.dir.note_opening();
+        self.shared.dir.mark_opening();
         self.shared.dir.drop_outdated_manifests()?;
         Journal::recover(&self.shared.dir)?;
         let mut checkpointed = self.shared.checkpoints.read(&self.shared.notices)?;
@@ -828,7 +828,7 @@ impl Partitions {
     }
 
     /// Writes all checkpoint files, so that the next start has less to recover. Blocks.
-    pub fn checkpoint(&self) -> Result<(), FolderError> {
+    pub fn checkpoint(&self) -> Result<(), DataDirError> {
         let written = self.shared.checkpoints.write(&self.table());
         if let Err(error) = &written {
             self.shared.faults.file_failed(FileOperation::Checkpoint, error);
@@ -837,7 +837,7 @@ impl Partitions {
     }
 
     /// Checkpoints the high watermarks and log start offsets, if they have changed. Blocks.
-    pub fn checkpoint_marks(&self) -> Result<(), FolderError> {
+    pub fn checkpoint_watermarks(&self) -> Result<(), DataDirError> {
         let written = self.shared.checkpoints.write_offsets(&self.table());
         if let Err(error) = &written {
             self.shared.faults.file_failed(FileOperation::Checkpoint, error);
@@ -845,10 +845,10 @@ impl Partitions {
         written
     }
 
-    /// Runs [`Partitions::checkpoint_marks`] on a blocking thread and returns its error. A failed
+    /// Runs [`Partitions::checkpoint_watermarks`] on a blocking thread and returns its error. A failed
     /// checkpoint is retried within seconds.
-    pub(crate) async fn checkpoint_offsets(&self) -> Option<FolderError> {
-        self.spawn_blocking("a checkpoint", Partitions::checkpoint_marks).await?.err()
+    pub(crate) async fn checkpoint_offsets(&self) -> Option<DataDirError> {
+        self.spawn_blocking("a checkpoint", Partitions::checkpoint_watermarks).await?.err()
     }
 
     /// Closes all logs and, if that succeeds, marks the shutdown as clean. Returns the first error.

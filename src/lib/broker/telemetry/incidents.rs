@@ -11,7 +11,7 @@ use tracing::Level;
 use crate::controller::{Broker, ClusterImage, Record};
 use crate::group::Expulsion;
 use crate::host::{HashMap, Instant};
-use crate::types::limits::{INCIDENTS_TOLD_MAX, INCIDENTS_TOLD_PERIOD};
+use crate::types::limits::{INCIDENTS_LOG_PERIOD, INCIDENTS_LOGGED_MAX};
 use crate::types::{BrokerId, GroupId, Offset, TopicPartition, TransactionalId, visible};
 
 /// An event that clients may have noticed.
@@ -226,12 +226,12 @@ impl RateLimiter {
     /// Returns the log message, or `None` if this kind has reached its limit.
     pub(crate) fn message(&mut self, now: Instant, incident: &Incident) -> Option<String> {
         let (since, count) = self.0.entry(discriminant(incident)).or_insert((now, 0));
-        if now.saturating_duration_since(*since) >= INCIDENTS_TOLD_PERIOD {
+        if now.saturating_duration_since(*since) >= INCIDENTS_LOG_PERIOD {
             *since = now;
             *count = 0;
         }
         *count = count.saturating_add(1);
-        let last = if INCIDENTS_TOLD_MAX.checked_sub(*count)? == 0 {
+        let last = if INCIDENTS_LOGGED_MAX.checked_sub(*count)? == 0 {
             "; suppressing similar messages for up to a minute"
         } else {
             ""
@@ -252,11 +252,9 @@ mod tests {
             (0..1_000).filter_map(|_| limiter.message(began, &Incident::IsolationEnded)).collect();
         assert_eq!(
             (logged.len(), logged.iter().position(|line| line.ends_with("for up to a minute"))),
-            (INCIDENTS_TOLD_MAX, Some(logged.len() - 1))
+            (INCIDENTS_LOGGED_MAX, Some(logged.len() - 1))
         );
         assert!(limiter.message(began, &Incident::Isolated).is_some());
-        assert!(
-            limiter.message(began + INCIDENTS_TOLD_PERIOD, &Incident::IsolationEnded).is_some()
-        );
+        assert!(limiter.message(began + INCIDENTS_LOG_PERIOD, &Incident::IsolationEnded).is_some());
     }
 }

@@ -12,9 +12,9 @@ use crate::access::{AclOperation, Requester, ResourceKind};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::client::peer::HandshakeError;
 use crate::host::Instant;
-use crate::log::{DamageReport, FolderError};
+use crate::log::{DamageReport, DataDirError};
 use crate::types::limits::{
-    DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, LOG_LINES_QUEUED_MAX,
+    DENIALS_LOG_PERIOD, DENIALS_LOGGED_MAX, DENIALS_LOGGED_PER_USER_MAX, LOG_LINES_QUEUED_MAX,
 };
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
 use crate::wire::api::ApiKey;
@@ -30,21 +30,21 @@ const TWO_CLUSTERS: &str =
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Notice {
     #[error("{} ends at offset {end} but was committed up to {committed}: the missing records are \
-         lost, and their offsets will be reused", folder.display())]
-    RecordsLost { folder: PathBuf, end: Offset, committed: Offset },
+         lost, and their offsets will be reused", dir.display())]
+    RecordsLost { dir: PathBuf, end: Offset, committed: Offset },
     #[error("{} ends at offset {end} but was committed up to {committed}: fetching the missing \
-         records from other replicas, if they have them", folder.display())]
-    LogIncomplete { folder: PathBuf, end: Offset, committed: Offset },
+         records from other replicas, if they have them", dir.display())]
+    LogIncomplete { dir: PathBuf, end: Offset, committed: Offset },
     #[error(
         "{} has a checkpointed log start offset {noted} beyond its end: using {start}, so records \
-         deleted by 'klog topic trim' may reappear", folder.display()
+         deleted by 'klog topic trim' may reappear", dir.display()
     )]
-    InvalidLogStart { folder: PathBuf, noted: Offset, start: Offset },
+    InvalidLogStart { dir: PathBuf, noted: Offset, start: Offset },
     #[error(
         "{} is not a partition of this node and is not served: remove it if you do not need it",
-        folder.display()
+        dir.display()
     )]
-    StrayDirectory { folder: PathBuf },
+    StrayDirectory { dir: PathBuf },
     #[error(
         "{tp} is replicated from scratch, because compaction has removed tombstones or markers \
          that this replica never fetched; its old files stay in {} until it is in sync",
@@ -133,12 +133,12 @@ pub(crate) enum Notice {
         file.display()
     )]
     Restored { file: PathBuf },
-    #[error("cannot repair {} yet: {why}; retrying", folder.display())]
-    RepairDelayed { folder: PathBuf, why: String },
+    #[error("cannot repair {} yet: {why}; retrying", dir.display())]
+    RepairDelayed { dir: PathBuf, why: String },
     #[error("no replica has a good copy of {}: {damage}. Reads of the damaged offsets fail. \
          Restore the file from a backup, or stop the node and accept the loss with: klog log \
-         repair {}", damage.file.display(), folder.display())]
-    NoGoodCopy { damage: DamageReport, folder: PathBuf },
+         repair {}", damage.file.display(), dir.display())]
+    NoGoodCopy { damage: DamageReport, dir: PathBuf },
     #[error("{tp} cannot be {what}: {why}; the same error is not logged for other partitions")]
     Failed { tp: TopicPartition, what: LogOperation, why: String },
     #[error("{what}: {why}; the same error is not logged for other files")]
@@ -154,10 +154,10 @@ pub(crate) enum Notice {
     )]
     CorruptBatch { tp: TopicPartition, at: Offset },
     #[error("{0}; ignoring this checkpoint")]
-    InvalidCheckpoint(FolderError),
+    InvalidCheckpoint(DataDirError),
     #[error("{}: {why}; its groups or transactions are unavailable until you stop the node and run \
-         'klog log repair'", folder.display())]
-    CoordinatorLoadFailed { folder: PathBuf, why: String },
+         'klog log repair'", dir.display())]
+    CoordinatorLoadFailed { dir: PathBuf, why: String },
     #[error("cannot reload TLS certificates: {0}; keeping the previous ones")]
     TlsReloadFailed(io::Error),
     #[error(
@@ -368,7 +368,7 @@ impl Notices {
     /// Logs a change of state that cannot happen often.
     pub(crate) fn log(&self, notice: &Notice) {
         self.emit(notice.kind(), &notice.to_string());
-        self.enqueue(notice.to_string(), DENIALS_TOLD_MAX);
+        self.enqueue(notice.to_string(), DENIALS_LOGGED_MAX);
     }
 
     /// Logs an incident, subject to the rate limit of its kind.
@@ -393,13 +393,13 @@ impl Notices {
     ) {
         let mut state = self.state.locked();
         if let Some((since, _)) = &state.denials
-            && now.saturating_duration_since(*since) >= DENIALS_TOLD_PERIOD
+            && now.saturating_duration_since(*since) >= DENIALS_LOG_PERIOD
         {
             state.denials = None;
         }
 
         let (_, logged) = state.denials.get_or_insert_with(|| (now, BTreeSet::new()));
-        if logged.len() >= DENIALS_TOLD_MAX {
+        if logged.len() >= DENIALS_LOGGED_MAX {
             return;
         }
 
@@ -407,7 +407,7 @@ impl Notices {
         let host = principal.host;
         let operation = operation.name();
         let kind = kind.name();
-        let suffix = match DENIALS_TOLD_OF_USER_MAX
+        let suffix = match DENIALS_LOGGED_PER_USER_MAX
             - logged.iter().filter(|(whose, _)| whose == user).count()
         {
             0 => return,
@@ -422,7 +422,7 @@ impl Notices {
             drop(state);
             let message = message + suffix;
             self.emit((Level::WARN, "authorization_failed"), &message);
-            self.enqueue(message, DENIALS_TOLD_MAX);
+            self.enqueue(message, DENIALS_LOGGED_MAX);
         }
     }
 
@@ -484,12 +484,12 @@ mod tests {
             ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a\\nb'"]
         );
         (0..1000).for_each(|number| deny(began, &number.to_string()));
-        assert_eq!(notices.take().len(), DENIALS_TOLD_OF_USER_MAX - 1);
+        assert_eq!(notices.take().len(), DENIALS_LOGGED_PER_USER_MAX - 1);
         (0..1000).for_each(|number| deny_to(&number.to_string(), began, "a"));
-        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX - DENIALS_TOLD_OF_USER_MAX);
-        deny(began + DENIALS_TOLD_PERIOD, "0");
+        assert_eq!(notices.take().len(), DENIALS_LOGGED_MAX - DENIALS_LOGGED_PER_USER_MAX);
+        deny(began + DENIALS_LOG_PERIOD, "0");
         assert_eq!(notices.take().len(), 1);
-        (2..1000).for_each(|period| deny(began + DENIALS_TOLD_PERIOD * period, "0"));
-        assert_eq!(notices.take().len(), DENIALS_TOLD_MAX, "the queue is bounded");
+        (2..1000).for_each(|period| deny(began + DENIALS_LOG_PERIOD * period, "0"));
+        assert_eq!(notices.take().len(), DENIALS_LOGGED_MAX, "the queue is bounded");
     }
 }

@@ -238,10 +238,10 @@ async fn read_responses(
     let mut input = BufReader::with_capacity(16 << 10, socket);
     // The first response, ApiVersions, is short. A low limit for it detects servers of other
     // protocols.
-    let mut bytes_max = limits::VERSIONS_ANSWER_BYTES_MAX;
+    let mut bytes_max = limits::API_VERSIONS_RESPONSE_BYTES_MAX;
     loop {
         let frame = read_frame(&mut input, bytes_max, &state.last_read).await?;
-        bytes_max = limits::ANSWER_BYTES_MAX;
+        bytes_max = limits::RESPONSE_BYTES_MAX;
         let correlation_id =
             i32::get(ApiKey::ApiVersions.version(0), &mut Reader::new(frame.clone())).unwrap_or(-1);
         let unexpected = || {
@@ -277,7 +277,7 @@ async fn read_frame(
         .ok_or_else(bad_frame)?;
 
     // The length is untrusted, so the buffer grows only as bytes arrive.
-    let mut frame = BytesMut::with_capacity(len.min(limits::ANSWER_BYTES_AT_ONCE));
+    let mut frame = BytesMut::with_capacity(len.min(limits::RESPONSE_PREALLOCATION_BYTES_MAX));
     while frame.len() < len {
         if frame.len() == frame.capacity() {
             frame.reserve((len - frame.len()).min(frame.len()));

@@ -249,7 +249,7 @@ impl<'a> StoredBatch<'a> {
         let header = self.batch.header();
         let unpacked = self
             .batch
-            .unpack(limits::UNCOMPRESSED_BYTES_MAX)
+            .decompress(limits::UNCOMPRESSED_BYTES_MAX)
             .map_err(|error| self.corrupt(error))?;
         let compression = header.attributes.compression().map_err(|error| self.corrupt(error))?;
         Ok(FetchedBatch {
@@ -382,7 +382,7 @@ impl AbortFilter {
 }
 
 fn control_type(batch: &BatchView<'_>) -> Result<Option<ControlType>, RecordError> {
-    let unpacked = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX)?;
+    let unpacked = batch.decompress(limits::UNCOMPRESSED_BYTES_MAX)?;
     let first = unpacked.records().next().transpose()?;
     Ok(first.and_then(|record| record.key).and_then(ControlType::from_key))
 }

@@ -106,7 +106,7 @@ pub enum Event {
     /// Discard any saved positions and end offsets. Brokers with OffsetCommit v10 reject commits
     /// made before this event. With the consumer protocol, the group revokes the old partitions and
     /// assigns the new ones instead.
-    Remade(BTreeSet<TopicPartition>),
+    TopicRecreated(BTreeSet<TopicPartition>),
     /// A partition can no longer be read. This event follows all records fetched from it, and other
     /// partitions continue. If its topic was missing and reappears, a group member receives
     /// [`Event::Assigned`].
@@ -333,7 +333,7 @@ impl Consumer {
     /// [`Consumer::assign`].
     ///
     /// The positions refer to the topic ids in `as_of`. A topic recreated since then causes
-    /// [`Event::Remade`].
+    /// [`Event::TopicRecreated`].
     pub async fn assign_more(
         &mut self,
         partitions: &[(TopicPartition, Position)],

@@ -263,7 +263,7 @@ impl Shared {
     pub(super) fn is_full(&self, state: &State) -> bool {
         state.queued_bytes >= self.config.queued_bytes_max
             || state.merge_fetch_bytes.is_some()
-                && state.queued_bytes >= limits::READ_AHEAD_IN_TURNS_BYTES_MAX
+                && state.queued_bytes >= limits::MERGE_PREFETCH_BYTES_MAX
     }
 
     /// Records a poll, which completes the rebalance event that the previous poll returned.
@@ -394,7 +394,7 @@ impl State {
     }
 
     /// Returns the known topic ids that the caller's positions refer to. For a recreated topic,
-    /// that is the old id until the caller has received [`Event::Remade`].
+    /// that is the old id until the caller has received [`Event::TopicRecreated`].
     pub(super) fn topic_ids<'a>(
         &self,
         tps: impl Iterator<Item = &'a TopicPartition>,
@@ -406,7 +406,7 @@ impl State {
             let is_unreported = self
                 .events
                 .iter()
-                .any(|event| matches!(event, Event::Remade(tps) if tps.contains(tp)));
+                .any(|event| matches!(event, Event::TopicRecreated(tps) if tps.contains(tp)));
             if is_unreported { before } else { last.or_else(|| cluster.topic_id(&tp.topic)) }
         };
         tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect_map()
@@ -499,7 +499,7 @@ impl State {
 fn is_rebalance(event: &Event) -> bool {
     match event {
         Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => true,
-        Event::Records(_) | Event::Remade(_) | Event::Failed { .. } => false,
+        Event::Records(_) | Event::TopicRecreated(_) | Event::Failed { .. } => false,
     }
 }
 

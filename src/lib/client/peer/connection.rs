@@ -512,7 +512,7 @@ async fn read_frame(
             Some(prefix) => {
                 let len = usize::try_from(i32::from_be_bytes(*prefix))
                     .ok()
-                    .filter(|len| *len <= limits::ANSWER_BYTES_MAX);
+                    .filter(|len| *len <= limits::RESPONSE_BYTES_MAX);
                 let len = len.ok_or_else(|| {
                     io::Error::new(io::ErrorKind::InvalidData, "invalid frame size")
                 })?;

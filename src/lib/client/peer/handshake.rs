@@ -140,7 +140,7 @@ pub struct AcceptedPeer {
     /// The dialer's node id, or `None` if it is not a node.
     pub peer: Option<BrokerId>,
     /// The purpose of the connection.
-    pub lane: PeerConnectionClass,
+    pub class: PeerConnectionClass,
     /// The dialer's own inter-broker listener.
     pub address: Option<String>,
 }
@@ -349,11 +349,7 @@ fn check_hello(
         return Err(HandshakeError::Same);
     }
     check_cluster(cluster, dialer.cluster)?;
-    Ok(AcceptedPeer {
-        peer: BrokerId::new(dialer.from),
-        lane: class,
-        address: dialer.address.clone(),
-    })
+    Ok(AcceptedPeer { peer: BrokerId::new(dialer.from), class, address: dialer.address.clone() })
 }
 
 /// A node without a cluster id may join any cluster whose secret it has.
@@ -441,7 +437,7 @@ mod tests {
             dialed.expect("is accepted");
             assert_eq!(
                 admitted.expect("is accepted"),
-                AcceptedPeer { peer, lane: PeerConnectionClass::Fetch, address: None }
+                AcceptedPeer { peer, class: PeerConnectionClass::Fetch, address: None }
             );
         };
         check(handshake(config(1, 7, "s"), 2, config(2, 7, "s")).await, Some(id(1)));
@@ -459,11 +455,11 @@ mod tests {
         ] {
             let (dialed, admitted) = handshake(dialer, to, listener).await;
             assert!(
-                matches!(dialed, Err(PeerError::Refused(refused)) if refused == expected),
+                matches!(dialed, Err(PeerError::Rejected(refused)) if refused == expected),
                 "{dialed:?}"
             );
             assert!(
-                matches!(admitted, Err(PeerError::Refused(refused)) if refused == expected),
+                matches!(admitted, Err(PeerError::Rejected(refused)) if refused == expected),
                 "{admitted:?}"
             );
         }
@@ -496,7 +492,7 @@ mod tests {
         let door = config(1, 7, "s");
         let (dialed, ()) =
             tokio::join!(dial(&address, id(2), PeerConnectionClass::Raft, &door), accepting);
-        assert!(matches!(dialed, Err(PeerError::Refused(HandshakeError::Secret))), "{dialed:?}");
+        assert!(matches!(dialed, Err(PeerError::Rejected(HandshakeError::Secret))), "{dialed:?}");
     }
 
     #[tokio::test]

@@ -27,7 +27,7 @@ pub enum PeerConnectionClass {
     /// noticed.
     Raft,
     /// Broker registration and heartbeats.
-    Beat,
+    Heartbeat,
     /// A broker's requests to the controller.
     Control,
     /// Client requests that are forwarded to the controller.
@@ -46,7 +46,7 @@ impl PeerConnectionClass {
     fn code(self) -> i8 {
         match self {
             PeerConnectionClass::Raft => 0,
-            PeerConnectionClass::Beat => 1,
+            PeerConnectionClass::Heartbeat => 1,
             PeerConnectionClass::Control => 2,
             PeerConnectionClass::Forward => 3,
             PeerConnectionClass::Fetch => 4,
@@ -59,7 +59,7 @@ impl PeerConnectionClass {
     fn from_code(code: i8) -> Option<PeerConnectionClass> {
         let early = [
             PeerConnectionClass::Raft,
-            PeerConnectionClass::Beat,
+            PeerConnectionClass::Heartbeat,
             PeerConnectionClass::Control,
             PeerConnectionClass::Forward,
         ];
@@ -139,7 +139,7 @@ pub enum PeerError {
     TimedOut,
     /// One side rejected the handshake.
     #[error("handshake rejected: {0}")]
-    Refused(#[from] HandshakeError),
+    Rejected(#[from] HandshakeError),
     /// A handshake message or a response could not be decoded.
     #[error("the peer sent a malformed message: {0}")]
     Malformed(#[from] DecodeError),

@@ -191,7 +191,7 @@ pub(super) fn each_tag(tags: &[(u64, u32)]) -> impl Iterator<Item = u64> {
 pub(super) fn visit(bytes: &[u8], mut visitor: impl FnMut(i32, i64, &NewRecord<'_>)) {
     let batch = BatchView::first(bytes).expect("a sealed batch is valid");
     let unpacked =
-        batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).expect("a sealed batch decompresses");
+        batch.decompress(limits::UNCOMPRESSED_BYTES_MAX).expect("a sealed batch decompresses");
     for (nth, record) in (0..).zip(unpacked.records()) {
         let record = record.expect("a sealed batch has valid records");
         let headers: Vec<Header<'_>> = record.headers.collect();

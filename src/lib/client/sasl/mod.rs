@@ -275,7 +275,7 @@ impl SaslExchange<'_> {
         );
         let server_first = self.send(client_first).await?;
         let (client_final, server_proof) =
-            exchange.answer(&server_first).map_err(|error| self.error(error.to_string(), None))?;
+            exchange.respond(&server_first).map_err(|error| self.error(error.to_string(), None))?;
         let server_final = self.send(client_final).await?;
         server_proof.check(&server_final).map_err(|error| self.error(error.to_string(), None))
     }

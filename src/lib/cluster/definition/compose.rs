@@ -154,7 +154,7 @@ impl Home {
     #[doc(hidden)]
     pub fn check_port(&self, port: u16, what: &str) -> Result<(), ClusterError> {
         let holders = || {
-            let nodes = spawn::running_nodes_of(self.folder()).into_iter().map(|(pid, _)| pid);
+            let nodes = spawn::running_nodes_of(self.dir()).into_iter().map(|(pid, _)| pid);
             nodes.chain(self.services().into_iter().filter_map(|status| status.pid))
         };
         match self.take_port(HOST, port) {

@@ -353,13 +353,13 @@ impl ClusterState {
         let is_changed = |node: &NodeState| {
             before.published_listeners(node) != self.options.published_listeners(node)
         };
-        if self.nodes.iter().any(is_changed) && !self.living().is_empty() {
+        if self.nodes.iter().any(is_changed) && !self.live_ids().is_empty() {
             return Err(self.invalid(
                 "cannot change the listeners of a compose file while nodes are running; run 'klog \
                  cluster down' first",
             ));
         }
-        if listeners(&self.options) != listeners(&before) && !self.living().is_empty() {
+        if listeners(&self.options) != listeners(&before) && !self.live_ids().is_empty() {
             return Err(self.invalid(
                 "cannot change tls, sasl or expose while nodes are running; run 'klog cluster \
                  down' first",

@@ -30,7 +30,7 @@ impl Cluster {
     ///
     /// Returns `false`, and closes nothing, if too few other voters are running or the node is not
     /// fenced within 15 seconds.
-    pub async fn let_clients_go(&self, id: BrokerId) -> Result<bool, ClusterError> {
+    pub async fn disconnect_clients(&self, id: BrokerId) -> Result<bool, ClusterError> {
         let node = self.state.node(id)?;
         let process = node
             .alive()
@@ -102,7 +102,7 @@ fn shut_down_client_sockets(process: &Process, client_ports: &[u16]) -> io::Resu
     sockets.sort_unstable();
     for descriptor in sockets {
         // If the node has been resumed, it serves its clients again.
-        if process.life() != ProcessState::Paused {
+        if process.state() != ProcessState::Paused {
             return Ok(());
         }
         let socket = TcpStream::from(sys::borrow_descriptor(&handle, descriptor)?);
@@ -121,7 +121,7 @@ fn shut_down_client_sockets(process: &Process, client_ports: &[u16]) -> io::Resu
     Ok(())
 }
 
-/// Allows `klog cluster` commands to access this node's sockets, for [`Cluster::let_clients_go`].
+/// Allows `klog cluster` commands to access this node's sockets, for [`Cluster::disconnect_clients`].
 /// Does nothing outside a local cluster's node.
 ///
 /// Under the Yama security module only an ancestor has that access by default, and each

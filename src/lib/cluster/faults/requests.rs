@@ -19,8 +19,8 @@ pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns the request faults with their hit counts, oldest first. Takes no lock.
 pub fn request_faults(home: &Home) -> Result<Vec<StoredFault>, ClusterError> {
     let mut faults = Vec::new();
-    for id in store::ids(home.folder()).map_err(io_error_at(home.folder()))? {
-        match StoredFault::read(home.folder(), id) {
+    for id in store::ids(home.dir()).map_err(io_error_at(home.dir()))? {
+        match StoredFault::read(home.dir(), id) {
             Ok(fault) => faults.push(fault),
             // Another command has just removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => (),
@@ -48,7 +48,7 @@ pub async fn add_request_fault(home: &Home, spec: &FaultSpec) -> Result<StoredFa
 pub async fn remove_request_faults(home: &Home, ids: &[u64]) -> Result<Vec<u64>, ClusterError> {
     let _lock = home.lock(LockScope::Faults).await?;
     let state = Cluster::peek(home)?;
-    let existing = store::ids(home.folder()).map_err(io_error_at(home.folder()))?;
+    let existing = store::ids(home.dir()).map_err(io_error_at(home.dir()))?;
     if let Some(id) = ids.iter().find(|id| !existing.contains(id)) {
         return Err(failed(
             format!("cannot remove fault {id}"),
@@ -79,7 +79,7 @@ impl Cluster {
             return Ok(());
         }
         remove(&self.home, &|id| {
-            StoredFault::read(self.home.folder(), id).is_ok_and(|fault| fault.is_declared)
+            StoredFault::read(self.home.dir(), id).is_ok_and(|fault| fault.is_declared)
         })?;
         for spec in &environment.faults {
             add(&self.home, &self.state, spec, true).await?;
@@ -124,7 +124,7 @@ async fn add(
     spec: &FaultSpec,
     is_declared: bool,
 ) -> Result<StoredFault, ClusterError> {
-    let dir = home.folder();
+    let dir = home.dir();
     spec.parse().map_err(|reason| state.invalid(&reason))?;
     state.check_selected_node(spec)?;
 
@@ -139,7 +139,7 @@ async fn add(
 }
 
 fn remove(home: &Home, is_selected: &dyn Fn(u64) -> bool) -> Result<Vec<u64>, ClusterError> {
-    let dir = home.folder();
+    let dir = home.dir();
     let mut ids = store::ids(dir).map_err(io_error_at(dir))?;
     ids.retain(|id| is_selected(*id));
     for id in &ids {

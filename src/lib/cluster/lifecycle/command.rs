@@ -24,7 +24,7 @@ use crate::cluster::store::home::{Home, VARIABLE};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::signals::{ShutdownSignal, ShutdownSignals, ignores_hangup};
 use crate::cluster::{ClusterState, Died, Service};
-use crate::os::sys::{HAS_PARENT_DEATH_SIGNAL, end_with_us, is_from_terminal};
+use crate::os::sys::{HAS_PARENT_DEATH_SIGNAL, is_from_terminal, terminate_with_parent};
 
 /// How long the command gets to exit after each signal before a stronger one is sent.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
@@ -79,13 +79,13 @@ pub async fn run(
 
     let mut child = spawn(home, state, program, name, args)?;
     let mut died = Vec::new();
-    let was_signalled = signals.has_come()?;
+    let was_signalled = signals.received_flag()?;
     let mut was_terminated = false;
     let status = loop {
         tokio::select! {
             status = child.wait() => {
                 // A node may have died since the last poll.
-                let changes = watch.look();
+                let changes = watch.poll();
                 record_deaths(changes, &on_death, &mut died);
                 break status?;
             }
@@ -126,7 +126,7 @@ fn spawn(
     args: &[OsString],
 ) -> io::Result<Child> {
     let mut command = Command::new(name);
-    end_with_us(command.as_std_mut());
+    terminate_with_parent(command.as_std_mut());
     // An inherited value would send klog's own commands to another registry.
     if home.service_url(Service::Registry).is_some() {
         command.env_remove("KLOG_SCHEMA_REGISTRY_URL");
@@ -173,7 +173,7 @@ impl Home {
         let mut variables = vec![
             ("KLOG_BROKERS", brokers),
             ("BOOTSTRAP_SERVERS", published),
-            (VARIABLE, self.folder().into()),
+            (VARIABLE, self.dir().into()),
         ];
         variables.extend(
             self.services()
@@ -204,7 +204,7 @@ async fn terminate_orphans(home: &Home) {
     };
     // Search again at each step, because a script that received no signal keeps starting processes.
     let orphans = || -> Vec<Process> {
-        process::started_with(VARIABLE, home.folder())
+        process::started_with(VARIABLE, home.dir())
             .filter(|pid| !is_spared(Pid::from_raw(*pid)))
             .filter_map(Process::of)
             .collect()
@@ -258,7 +258,7 @@ fn exit_code(status: ExitStatus) -> u8 {
 /// Creates a directory that contains only a `klog` link. Putting the binary's own directory first
 /// in `PATH` could shadow other programs, such as `python`.
 fn link_to(program: &Path, home: &Home) -> io::Result<PathBuf> {
-    let dir = home.folder().join("bin");
+    let dir = home.dir().join("bin");
     std::fs::create_dir(&dir)?;
     std::os::unix::fs::symlink(program, dir.join("klog"))?;
     Ok(dir)

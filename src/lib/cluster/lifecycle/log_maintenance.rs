@@ -49,7 +49,7 @@ pub struct MaintainedReplica {
 ///
 /// # Errors
 ///
-/// Returns [`ClusterError::WrongState`] or [`ClusterError::CutOff`] before it changes anything if a
+/// Returns [`ClusterError::WrongState`] or [`ClusterError::Isolated`] before it changes anything if a
 /// replica is down or isolated.
 pub async fn maintain_logs(
     home: &Home,
@@ -63,8 +63,8 @@ pub async fn maintain_logs(
     for id in topic.partitions.iter().flat_map(|partition| &partition.replicas) {
         check_running(&state, *id)?;
     }
-    if let Some(id) = state.apart().into_iter().find(has_replica) {
-        return Err(ClusterError::CutOff { id });
+    if let Some(id) = state.isolated_ids().into_iter().find(has_replica) {
+        return Err(ClusterError::Isolated { id });
     }
 
     let nodes = Nodes { state: &state, secret: &secret, topic };

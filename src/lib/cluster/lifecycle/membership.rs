@@ -37,7 +37,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 /// A partition and its target replicas.
 pub type PlannedReassignment = (TopicPartition, Vec<BrokerId>);
 
-/// Records how far a drain or decommission has got, so that [`Cluster::call_off`] can undo it.
+/// Records how far a drain or decommission has got, so that [`Cluster::cancel_reassignments`] can undo it.
 #[derive(Debug, Default)]
 pub struct DrainProgress {
     /// All reassignments that the drain has started or waited for.
@@ -103,7 +103,7 @@ impl ClusterState {
         if let Some(id) =
             moves.iter().find_map(|planned| self.isolated_node_needed_by(planned, &cluster))
         {
-            return Err(ClusterError::CutOff { id });
+            return Err(ClusterError::Isolated { id });
         }
         moves.extend(
             moving
@@ -227,10 +227,10 @@ impl Cluster {
             return Err(ClusterError::TooFewVoters { down: down.map(NodeState::id).collect() });
         }
         let could_lead = |node: &NodeState| node.voter && self.state.is_available(node.id());
-        if let Some(id) = self.state.apart().first()
+        if let Some(id) = self.state.isolated_ids().first()
             && !self.state.nodes.iter().any(could_lead)
         {
-            return Err(ClusterError::CutOff { id: *id });
+            return Err(ClusterError::Isolated { id: *id });
         }
 
         let last =
@@ -240,7 +240,7 @@ impl Cluster {
             Some(_) | None => Err(ClusterError::Different {
                 name: self.state.name.clone(),
                 has: error::format_nodes(&self.state.ids()),
-                asked: "another node".to_owned(),
+                requested: "another node".to_owned(),
             }),
         }
     }
@@ -276,7 +276,7 @@ impl Cluster {
 
         let mut undo =
             StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
-        let dir = self.state.data_folder().unwrap_or(self.home.folder()).to_owned();
+        let dir = self.state.data_root().unwrap_or(self.home.dir()).to_owned();
         let mut node = NodeState::new(id, dir.join(format!("node-{id}")), log_path(&self.home, id));
         node.voter = false;
         node.port = port.unwrap_or(0);
@@ -284,7 +284,7 @@ impl Cluster {
 
         // Put the new node on the majority's side of a network partition. Otherwise isolated nodes
         // could reach the others through it.
-        let isolated = self.state.apart();
+        let isolated = self.state.isolated_ids();
         self.state.nodes.push(node);
         self.cut(&[id], &isolated)?;
         let to_notify: Vec<BrokerId> =
@@ -322,7 +322,7 @@ impl Cluster {
         };
         let quorum = timeout(UNDO_TIMEOUT, unregistering)
             .await
-            .unwrap_or(Err(ClusterError::NotLetGo { id, within: UNDO_TIMEOUT }))?;
+            .unwrap_or(Err(ClusterError::VoterNotRemoved { id, within: UNDO_TIMEOUT }))?;
 
         self.heal(&[id])?;
         self.state.nodes.retain(|node| node.id() != id);
@@ -346,7 +346,7 @@ impl Cluster {
     /// # Cancel safety
     ///
     /// Reassignments are recorded in `progress` before they start. If this fails or is dropped,
-    /// pass it to [`Cluster::call_off`].
+    /// pass it to [`Cluster::cancel_reassignments`].
     pub async fn drain(
         &self,
         id: BrokerId,
@@ -428,7 +428,7 @@ impl Cluster {
 
     /// Cancels the reassignments in `progress` that have not completed. Their partitions return to
     /// their previous replicas or reassignment target.
-    pub async fn call_off(
+    pub async fn cancel_reassignments(
         &self,
         id: BrokerId,
         progress: &DrainProgress,
@@ -539,7 +539,7 @@ impl Cluster {
         };
         timeout(LEAVE_TIMEOUT, leaving)
             .await
-            .unwrap_or(Err(ClusterError::NotLetGo { id, within: LEAVE_TIMEOUT }))
+            .unwrap_or(Err(ClusterError::VoterNotRemoved { id, within: LEAVE_TIMEOUT }))
     }
 
     async fn try_leave_quorum(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {

@@ -19,7 +19,7 @@ use crate::cluster::system::{process, spawn};
 use crate::cluster::{
     Cluster, ClusterError, ClusterState, Environment, NodeState, Process, Service,
 };
-use crate::os::end_with_us;
+use crate::os::terminate_with_parent;
 use crate::types::{Offset, TopicName, TopicPartition};
 
 /// Starts a line of [`GRANTS`] that names a user.
@@ -207,7 +207,7 @@ impl Provisioner<'_> {
 
     async fn klog(&self, context: &str, arguments: Vec<String>) -> Result<(), ClusterError> {
         let mut command = Command::new(self.program);
-        end_with_us(command.as_std_mut());
+        terminate_with_parent(command.as_std_mut());
         command
             .arg0("klog")
             .args(self.cluster.state.launcher_flags())

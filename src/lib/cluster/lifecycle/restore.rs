@@ -24,7 +24,7 @@ use crate::cluster::{
     Cluster, ClusterError, ClusterState, DesiredState, Environment, Home, NodeState, Options, Plan,
     Process, Service, Snapshot, StagedData, Topic, error,
 };
-use crate::log::DataFolder;
+use crate::log::DataDir;
 use crate::types::BrokerId;
 use crate::types::files::BOOT;
 
@@ -68,7 +68,7 @@ impl Home {
             .transpose();
         let SavedDefinition { file, mut topics, users } = parsed
             .map_err(invalid)
-            .map_err(io_error_at(&self.folder().join(DEFINITION)))?
+            .map_err(io_error_at(&self.dir().join(DEFINITION)))?
             .unwrap_or_default();
 
         let Some(file) = file else {
@@ -160,7 +160,7 @@ impl Cluster {
             .collect();
         data_dir::copy_all(&pairs)?;
         for (_, copy) in pairs.iter().filter(|(_, copy)| copy.join(BOOT).exists()) {
-            DataFolder::trust_copy(copy).map_err(io_error_at(copy))?;
+            DataDir::trust_copy(copy).map_err(io_error_at(copy))?;
         }
 
         // Find a damaged snapshot before any node is stopped.
@@ -183,7 +183,7 @@ impl Cluster {
     ) -> Result<StagedData, ClusterError> {
         environment.check(&self.state)?;
         let staged = StagedData::new(&self.state)?;
-        let parent = self.state.data_folder().unwrap_or(self.home.folder());
+        let parent = self.state.data_root().unwrap_or(self.home.dir());
         let current = self.read_metadata(parent).map_err(io_error_at(parent))?;
         self.write_metadata(&current.emptied().replacing(&current), &staged.dir)?;
 
@@ -196,12 +196,12 @@ impl Cluster {
         if let Some(password) = self.home.read_text(PASSWORD)? {
             home.write_private(PASSWORD, &password)?;
         }
-        let link = home.folder().join(SCHEMA_IDS);
-        std::os::unix::fs::symlink(self.home.folder().join(SCHEMA_IDS), &link)
+        let link = home.dir().join(SCHEMA_IDS);
+        std::os::unix::fs::symlink(self.home.dir().join(SCHEMA_IDS), &link)
             .map_err(io_error_at(&link))?;
 
-        // The lock of this cluster also covers its staging directory, so `turn` never waits.
-        let lock = home.turn().await?;
+        // The lock of this cluster also covers its staging directory, so `lock` never waits.
+        let lock = home.lock().await?;
         let mut loader = Cluster { lock, state: loader_state(&self.state, &home), home };
 
         // This guard is never disarmed, so it kills the loader's processes in any case.
@@ -265,7 +265,7 @@ impl Cluster {
 
     /// Rewrites the staged metadata, so that it can replace the current metadata.
     fn update_staged_metadata(&self, staged: &StagedData) -> Result<(), ClusterError> {
-        let parent = self.state.data_folder().unwrap_or(self.home.folder());
+        let parent = self.state.data_root().unwrap_or(self.home.dir());
         let new = self.read_metadata(&staged.dir).map_err(io_error_at(&staged.dir))?;
         let current = self.read_metadata(parent).ok();
         self.write_metadata(&new.replacing(current.as_ref().unwrap_or(&new)), &staged.dir)
@@ -300,7 +300,7 @@ fn loader_state(state: &ClusterState, home: &Home) -> ClusterState {
     let node = |original: &NodeState| {
         let mut node = NodeState::new(
             original.id(),
-            node_dir(home.folder(), original.id()),
+            node_dir(home.dir(), original.id()),
             recovery::log_path(home, original.id()),
         );
         node.voter = original.voter;

@@ -166,18 +166,12 @@ impl Home {
             .as_ref()
             .map_or(State::Stopped, |record| State::of(Some(&record.process), record.wanted));
         let (pid, url) = match record {
-            Some(record) if state.lives() => {
+            Some(record) if state.is_alive() => {
                 (Some(record.process.pid), self.saved_service_url(service, None))
             }
             Some(_) | None => (None, None),
         };
-        ServiceStatus {
-            service,
-            state,
-            pid,
-            url,
-            log: self.folder().join(format!("{service}.log")),
-        }
+        ServiceStatus { service, state, pid, url, log: self.dir().join(format!("{service}.log")) }
     }
 
     /// The URL at the last start, for clients that know this machine as `host`.
@@ -201,7 +195,7 @@ impl Home {
     }
 
     fn inode(&self) -> u64 {
-        self.folder().metadata().map_or(0, |metadata| metadata.ino())
+        self.dir().metadata().map_or(0, |metadata| metadata.ino())
     }
 
     fn record(&self, service: Service) -> Option<Record> {
@@ -227,7 +221,7 @@ impl Home {
                 .map(|service| service.spec().subcommand)
                 .any(|own| args.get(1..=own.len()).is_some_and(|args| args == own))
         };
-        let mut processes: Vec<Process> = process::started_with(spawn::SERVICE_OF, self.folder())
+        let mut processes: Vec<Process> = process::started_with(spawn::SERVICE_OF, self.dir())
             .filter(runs_one)
             .filter_map(Process::of)
             .collect();
@@ -337,7 +331,7 @@ impl Cluster {
         let running = Service::ALL
             .into_iter()
             .filter_map(|service| self.home.record(service))
-            .filter(|record| record.process.lives());
+            .filter(|record| record.process.is_alive());
         let own_ports: Vec<u16> = running.map(|record| record.address.port()).collect();
         for (service, port) in &self.state.options.services {
             let Some(port) = port.filter(|port| !own_ports.contains(port)) else { continue };
@@ -363,10 +357,10 @@ impl Cluster {
         undo: &mut StartGuard,
     ) -> Result<(), ClusterError> {
         let ServiceStatus { state, log, .. } = self.home.service_status(service);
-        if state.lives() {
+        if state.is_alive() {
             return Ok(());
         }
-        if self.state.living().is_empty() {
+        if self.state.live_ids().is_empty() {
             return Err(self.state.invalid(&format!(
                 "cannot start the {service} while no node is running; run 'klog cluster up'"
             )));
@@ -392,7 +386,7 @@ impl Cluster {
             &self.state,
             service,
             &args,
-            [&self.home.folder().join(&out), &log],
+            [&self.home.dir().join(&out), &log],
         );
         let process = process.map_err(io_error_at(program))?;
         undo.kill_on_rollback(&process);
@@ -425,7 +419,7 @@ impl Cluster {
             .collect();
         args.extend(self.state.launcher_flags().map(OsString::from));
         if self.uses_https(service) {
-            let keystore = self.home.folder().join(credentials::BROKER_KEYSTORE);
+            let keystore = self.home.dir().join(credentials::BROKER_KEYSTORE);
             args.extend(["--tls-cert".into(), keystore.into()]);
         }
 
@@ -512,7 +506,7 @@ impl StartingService<'_> {
             if let Some((url, _)) = printed.split_once('\n') {
                 return port_and_path(url).ok_or_else(|| self.error("it printed no URL"));
             }
-            if !self.process.lives() {
+            if !self.process.is_alive() {
                 let how = self.process.reap().unwrap_or_else(|| "it exited".to_owned());
                 return Err(self.error(&how));
             }

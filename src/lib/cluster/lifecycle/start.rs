@@ -140,7 +140,7 @@ pub async fn start(
     credentials::generate(home, state)?;
     credentials::write_client_files(home, state)?;
 
-    let params = SpawnParams { program, home: home.folder(), secret: &secret };
+    let params = SpawnParams { program, home: home.dir(), secret: &secret };
     let mut started = Vec::new();
     for (id, sockets) in bound {
         let node = state.node(id)?;
@@ -203,7 +203,11 @@ impl StartedNode {
     }
 
     fn death(&self) -> ClusterError {
-        ClusterError::Died { id: self.id, how: self.process.reap(), last_words: self.log_tail() }
+        ClusterError::Died {
+            id: self.id,
+            exit_status: self.process.reap(),
+            log_tail: self.log_tail(),
+        }
     }
 }
 
@@ -277,7 +281,7 @@ async fn wait_until_ready_within(
             id: failure.id,
             within,
             reason: failure.reason,
-            last_words: log_tail,
+            log_tail,
         });
     }
 }
@@ -349,7 +353,7 @@ async fn bind_ports(
     state.check_exposure()?;
     let binder = PortBinder {
         home,
-        all_down: state.living().is_empty(),
+        all_down: state.live_ids().is_empty(),
         reserved: reserved_ports(state),
         exposed_ip: state.options.exposed_ip(),
     };
@@ -360,7 +364,7 @@ async fn bind_ports(
         check_data_unlocked(node)?;
         // Only a data directory outside the cluster's directory is rejected for holding unrelated
         // files. Inside it, `klog cluster rm` may have left them behind.
-        if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
+        if !node.data.starts_with(home.dir()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
 

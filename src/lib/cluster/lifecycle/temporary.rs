@@ -60,7 +60,7 @@ impl TemporaryCluster {
             port_default: PortChoice::Auto,
             data: None,
             settings,
-            anew: false,
+            replaces_configs: false,
             unset: Vec::new(),
             topics: Vec::new(),
             owner: Process::of(std::process::id().cast_signed()),
@@ -78,14 +78,14 @@ impl Drop for TemporaryCluster {
         // Other commands may have restarted nodes, so read the state file. The marker variable
         // finds processes that even the file lacks.
         let saved = self.home.read().ok().flatten().map(|state| state.nodes).unwrap_or_default();
-        let marked = spawn::running_nodes_of(self.home.folder())
+        let marked = spawn::running_nodes_of(self.home.dir())
             .into_iter()
             .filter_map(|(pid, _)| Process::of(pid));
         let processes: Vec<Process> =
             saved.into_iter().filter_map(|node| node.process).chain(marked).collect();
         self.home.kill_services();
         start::kill(&processes);
-        remove(self.home.folder());
+        remove(self.home.dir());
     }
 }
 
@@ -139,7 +139,7 @@ fn follow_owner_of(marker: &str) {
 /// Asks the nodes to send SIGTERM to `command` if the owner is killed. This stands in for Linux's
 /// parent-death signal.
 pub(super) fn terminate_with_owner(home: &Home, command: &Process) -> io::Result<()> {
-    fs::write(home.folder().join(COMMAND_FILE), serde_json::to_vec(command)?)
+    fs::write(home.dir().join(COMMAND_FILE), serde_json::to_vec(command)?)
 }
 
 fn clean_up_and_exit(home: &Path) -> ! {
@@ -157,7 +157,7 @@ fn clean_up_and_exit(home: &Path) -> ! {
     // Paused nodes cannot notice the owner's exit themselves.
     let others = spawn::running_nodes_of(home).into_iter().filter_map(|(pid, _)| Process::of(pid));
     let paused: Vec<Process> =
-        others.filter(|other| other.life() == ProcessState::Paused).collect();
+        others.filter(|other| other.state() == ProcessState::Paused).collect();
     start::kill(&paused);
     remove(home);
     std::process::exit(0)

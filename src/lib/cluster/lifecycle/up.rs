@@ -44,7 +44,7 @@ pub struct Plan {
     pub settings: BTreeMap<String, String>,
     /// Whether to discard all saved broker configs first, as for a definition file that lists them
     /// all.
-    pub anew: bool,
+    pub replaces_configs: bool,
     /// Saved broker configs to remove from all nodes.
     pub unset: Vec<String>,
     /// Topics to create if they do not exist. They are not saved, so a later start does not
@@ -61,7 +61,7 @@ pub struct Up {
     /// The locked cluster. All of its nodes are running or paused.
     pub cluster: Cluster,
     /// Whether nodes had to be started.
-    pub came: StartOutcome,
+    pub outcome: StartOutcome,
     /// Nodes that were already running and need a restart to apply changed configs.
     pub outdated: Vec<BrokerId>,
 }
@@ -152,7 +152,7 @@ impl Plan {
 
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
         let provisioner = Provisioner { cluster: &cluster, environment, program: &self.program };
-        if self.anew {
+        if self.replaces_configs {
             Box::pin(provisioner.replace_previous()).await?;
         } else {
             Box::pin(provisioner.run()).await?;
@@ -161,20 +161,20 @@ impl Plan {
         self.home.save_definition(self, environment)?;
         undo.disarm();
 
-        if let Some(dir) = cluster.state.data_folder() {
-            self.home.note_data(dir)?;
+        if let Some(dir) = cluster.state.data_root() {
+            self.home.save_data_root(dir)?;
         }
         if !voters_are_known {
             cluster.sync_voters().await?;
         }
-        Ok(Up { cluster, came: outcome, outdated })
+        Ok(Up { cluster, outcome, outdated })
     }
 
     /// Creates the cluster's directory if necessary, and locks it.
     async fn lock_home(&self) -> Result<ClusterLock, ClusterError> {
         loop {
-            self.home.make()?;
-            match self.home.turn().await {
+            self.home.create()?;
+            match self.home.lock().await {
                 // The previous lock holder failed and removed the directory.
                 Err(ClusterError::Unknown { .. }) => (),
                 lock => return lock,
@@ -189,7 +189,7 @@ impl Plan {
         was_recovered: bool,
         undo: &mut StartGuard,
     ) -> Result<StartOutcome, ClusterError> {
-        let missing = ids_where(&cluster.state, |node| !node.state().lives());
+        let missing = ids_where(&cluster.state, |node| !node.state().is_alive());
         if missing.is_empty() {
             let paused = ids_where(&cluster.state, |node| node.state() == State::Paused);
             start::create_topics(&cluster.home, &cluster.state, &self.topics).await?;
@@ -197,7 +197,7 @@ impl Plan {
             return Ok(StartOutcome::Already { found: was_recovered, paused });
         }
 
-        if cluster.state.living().is_empty() {
+        if cluster.state.live_ids().is_empty() {
             // The faults ended with the processes. If they stayed in the state, a later restart
             // would reapply them.
             cluster.heal_network(&[])?;
@@ -212,7 +212,7 @@ impl Plan {
     pub fn reverts_to_default_configs(&self) -> bool {
         let has_lost_state =
             self.home.exists() && self.home.read().is_ok_and(|state| state.is_none());
-        if !has_lost_state || self.anew || !self.settings.is_empty() {
+        if !has_lost_state || self.replaces_configs || !self.settings.is_empty() {
             return false;
         }
         let dir = self.data.clone().unwrap_or_else(|| recovery::data_root(&self.home));
@@ -252,7 +252,7 @@ impl Plan {
             return Err(self.data_elsewhere(&recorded, &dir));
         }
         if let Some(name) = recovery::owner_of(&dir, &self.home) {
-            return Err(ClusterError::DataOfOther { folder: dir, name });
+            return Err(ClusterError::DataOfOther { dir, name });
         }
 
         let described = match self.nodes.as_ref().filter(|nodes| !nodes.is_empty()) {
@@ -270,7 +270,7 @@ impl Plan {
             return Err(ClusterError::Different {
                 name: self.home.name(),
                 has,
-                asked: error::format_nodes(&ids),
+                requested: error::format_nodes(&ids),
             });
         }
 
@@ -305,7 +305,7 @@ impl Plan {
         ClusterError::Different {
             name: self.home.name(),
             has: data_in(has),
-            asked: data_in(requested),
+            requested: data_in(requested),
         }
     }
 
@@ -316,13 +316,13 @@ impl Plan {
             if requested != state.ids() {
                 let has = error::format_nodes(&state.ids());
                 let requested = error::format_nodes(&requested);
-                return Err(ClusterError::Different { name: state.name, has, asked: requested });
+                return Err(ClusterError::Different { name: state.name, has, requested });
             }
         }
         if let Some(data) = &self.data {
             let requested = std::path::absolute(data)
                 .map_err(|source| ClusterError::Io { path: data.clone(), source })?;
-            if let Some(has) = state.data_folder().filter(|has| *has != requested) {
+            if let Some(has) = state.data_root().filter(|has| *has != requested) {
                 return Err(self.data_elsewhere(has, &requested));
             }
         }
@@ -334,7 +334,7 @@ impl Plan {
     /// Applies the requested ports, or the default for a new cluster. Ports cannot change while any
     /// node is alive, because clients know them.
     fn set_ports(&self, state: &mut ClusterState) -> Result<(), ClusterError> {
-        let is_running = !state.living().is_empty();
+        let is_running = !state.live_ids().is_empty();
         let is_unplaced = state.is_unplaced();
         let name = state.name.clone();
         let described = self.nodes.as_deref().unwrap_or_default();
@@ -362,7 +362,7 @@ impl Plan {
                         name,
                         id: node.id(),
                         has: node.port,
-                        asked: requested,
+                        requested,
                     });
                 }
                 _ if is_running => (),
@@ -377,7 +377,7 @@ impl Plan {
 
     /// Applies the plan's broker configs, which take effect at each node's next start.
     pub fn apply_configs(&self, state: &mut ClusterState) {
-        let is_kept = |key: &String| !self.anew && !self.unset.contains(key);
+        let is_kept = |key: &String| !self.replaces_configs && !self.unset.contains(key);
         state.settings.retain(|key, _| is_kept(key));
         for node in &mut state.nodes {
             node.settings.retain(|key, _| is_kept(key));

@@ -50,7 +50,7 @@ pub struct Partitions {
     pub offline_count: usize,
     /// Offline partitions whose replicas are all online. None of those replicas is known to have
     /// every committed record.
-    pub heirless_count: usize,
+    pub no_eligible_leader_count: usize,
 }
 
 /// The status of one node.
@@ -63,7 +63,7 @@ pub struct NodeStatus {
     /// The state of the process.
     pub state: State,
     /// Whether the node responded, or `None` if it is not running and was not queried.
-    pub answers: Option<bool>,
+    pub has_responded: Option<bool>,
     /// The node's role in the metadata quorum, if known.
     pub role: Option<Role>,
     /// The number of partitions that it leads, if known.
@@ -205,7 +205,7 @@ async fn query_node(state: &ClusterState, node: &NodeState) -> Option<NodeView> 
 /// Without a majority, no dead node is fenced, so the metadata can list one as a leader or in the
 /// ISR. The last ISR member also stays in the ISR while it is offline.
 fn partitions(state: &ClusterState, view: &NodeView) -> Partitions {
-    let living: Vec<i32> = state.living().iter().map(|id| id.get()).collect();
+    let living: Vec<i32> = state.live_ids().iter().map(|id| id.get()).collect();
     let mut partitions = Partitions::default();
     for partition in view.metadata.topics.iter().flat_map(|topic| &topic.partitions) {
         let synced = partition
@@ -218,7 +218,7 @@ fn partitions(state: &ClusterState, view: &NodeView) -> Partitions {
         partitions.offline_count += usize::from(!living.contains(&partition.leader_id));
         let all_online = partition.offline_replicas.is_empty()
             && partition.replica_nodes.iter().all(|id| living.contains(id));
-        partitions.heirless_count +=
+        partitions.no_eligible_leader_count +=
             usize::from(all_online && !living.contains(&partition.leader_id));
     }
     partitions
@@ -252,7 +252,7 @@ fn status_of(
     NodeStatus {
         pid: process.map(|process| process.pid),
         state: node.state(),
-        answers: responded.get(&id).copied(),
+        has_responded: responded.get(&id).copied(),
         role: view.and_then(|view| view.quorum.as_ref()).and_then(|quorum| role_in(quorum, id)),
         leader_of: partitions.map(|all| all.filter(|partition| leads(partition.leader_id)).count()),
         in_sync,

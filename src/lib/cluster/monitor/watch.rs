@@ -71,7 +71,7 @@ impl Watch {
     pub async fn changes(&mut self) -> Vec<Change> {
         loop {
             self.ticker.tick().await;
-            let changes = self.look();
+            let changes = self.poll();
             if !changes.is_empty() {
                 return changes;
             }
@@ -80,7 +80,7 @@ impl Watch {
 
     /// Returns the changes since the last poll, without waiting. A missing or unreadable state file
     /// counts as no change.
-    pub fn look(&mut self) -> Vec<Change> {
+    pub fn poll(&mut self) -> Vec<Change> {
         let Ok(Some(mut state)) = self.home.read() else { return Vec::new() };
         // `klog cluster kill` saves its intent and then kills. Both can happen between our read of
         // the file and our check of the process, so an exit counts as a death only if a second read
@@ -119,9 +119,9 @@ impl Watch {
             return None;
         }
         // After a restart, the end of the log belongs to the new process.
-        let last_words = if is_current { spawn::log_tail(&node.log, 0) } else { String::new() };
-        let how = process.reap();
-        Some(Change::Died(Died { id: node.id(), how, last_words }))
+        let log_tail = if is_current { spawn::log_tail(&node.log, 0) } else { String::new() };
+        let exit_status = process.reap();
+        Some(Change::Died(Died { id: node.id(), exit_status, log_tail }))
     }
 
     fn poll_state(&mut self, node: &NodeState) -> Option<Change> {
@@ -212,12 +212,12 @@ mod tests {
         child.kill().unwrap();
         child.wait().unwrap();
         crate::cluster::stop(&home, &mut state, &[id]).await.unwrap();
-        let changes = watch.look();
+        let changes = watch.poll();
         assert!(
             matches!(&changes[..], [Change::Died(_), Change::Is(_, State::Stopped)]),
             "{changes:?}"
         );
-        assert_eq!((watch.look(), Watch::new(&home, &state).look()), (vec![], vec![]));
+        assert_eq!((watch.poll(), Watch::new(&home, &state).poll()), (vec![], vec![]));
     }
 
     #[tokio::test]
@@ -230,7 +230,7 @@ mod tests {
             vec![NodeState::new(id, "d".into(), dir.path().join("log"))],
         );
         let mut watch = Watch::new(&home, &state);
-        assert_eq!(watch.look(), [], "there is no file yet");
+        assert_eq!(watch.poll(), [], "there is no file yet");
 
         let mut child =
             std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
@@ -239,7 +239,7 @@ mod tests {
         state.nodes[0].wanted = DesiredState::Running;
         home.write(&state).unwrap();
         assert_eq!(watch.changes().await, [Change::Started(id)]);
-        assert_eq!(watch.look(), []);
+        assert_eq!(watch.poll(), []);
 
         process.signal(rustix::process::Signal::STOP).unwrap();
         assert_eq!(watch.changes().await, [Change::Is(id, State::Paused)]);

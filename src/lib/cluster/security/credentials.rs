@@ -44,9 +44,9 @@ pub fn is_generated(name: &str) -> bool {
 /// Creates the files that nodes need in order to start.
 pub fn generate(home: &Home, state: &ClusterState) -> Result<(), ClusterError> {
     let options = &state.options;
-    let is_missing = |name| !home.folder().join(name).exists();
+    let is_missing = |name| !home.dir().join(name).exists();
     if options.sasl.is_some() && is_missing(PASSWORD) {
-        let password = random_secret().map_err(io_error_at(home.folder()))?;
+        let password = random_secret().map_err(io_error_at(home.dir()))?;
         home.write_private(PASSWORD, &password)?;
     }
     if options.uses_oauth() {
@@ -55,12 +55,12 @@ pub fn generate(home: &Home, state: &ClusterState) -> Result<(), ClusterError> {
     }
 
     let needs_ca = is_missing(CA) || is_missing(CA_KEY);
-    if options.tls && (needs_ca || is_missing(BROKER_KEYSTORE) || state.living().is_empty()) {
+    if options.tls && (needs_ca || is_missing(BROKER_KEYSTORE) || state.live_ids().is_empty()) {
         let ca_key = key_pair(home, CA_KEY)?;
         let issued = certificates(ca_key, options);
         let (ca, keystore) = issued
             .map_err(io::Error::other)
-            .map_err(io_error_at(&home.folder().join(BROKER_KEYSTORE)))?;
+            .map_err(io_error_at(&home.dir().join(BROKER_KEYSTORE)))?;
         if needs_ca {
             home.write_private(CA, &ca)?;
         }
@@ -72,7 +72,7 @@ pub fn generate(home: &Home, state: &ClusterState) -> Result<(), ClusterError> {
 /// Reads a P-256 key, or generates it if the file is missing.
 pub fn key_pair(home: &Home, name: &str) -> Result<KeyPair, ClusterError> {
     let invalid = |error| {
-        io_error_at(&home.folder().join(name))(io::Error::other(format!(
+        io_error_at(&home.dir().join(name))(io::Error::other(format!(
             "{error}; delete the file to generate a new key"
         )))
     };

@@ -63,7 +63,7 @@ impl TokenIssuer {
         let key =
             EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &SystemRandom::new());
         let key = key.map_err(|_| {
-            io_error_at(&home.folder().join(ISSUER_KEY))(io::Error::other("expected a P-256 key"))
+            io_error_at(&home.dir().join(ISSUER_KEY))(io::Error::other("expected a P-256 key"))
         })?;
         Ok(TokenIssuer { home: home.clone(), key })
     }

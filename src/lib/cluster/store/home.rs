@@ -219,7 +219,7 @@ impl Home {
     }
 
     /// Returns the cluster's directory.
-    pub fn folder(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         &self.dir
     }
 
@@ -237,7 +237,7 @@ impl Home {
     /// that they can be stopped.
     fn exists_or_restore(&self) -> Result<bool, ClusterError> {
         if !self.exists() && !spawn::running_nodes_of(&self.dir).is_empty() {
-            self.make()?;
+            self.create()?;
         }
         Ok(self.exists())
     }
@@ -258,7 +258,7 @@ impl Home {
     }
 
     /// Creates the directory with access for the owner only. Returns `false` if it already existed.
-    pub fn make(&self) -> Result<bool, ClusterError> {
+    pub fn create(&self) -> Result<bool, ClusterError> {
         make_private(&self.dir).map_err(io_error_at(&self.dir))
     }
 
@@ -268,11 +268,11 @@ impl Home {
     ///
     /// Returns [`ClusterError::Unknown`] if the directory does not exist, and
     /// [`ClusterError::Busy`] after waiting for 45 seconds.
-    pub async fn turn(&self) -> Result<ClusterLock, ClusterError> {
+    pub async fn lock(&self) -> Result<ClusterLock, ClusterError> {
         let lock = self.lock(LockScope::Everything).await?;
         // A reset or restore may have been interrupted.
         let saved =
-            self.read().ok().flatten().and_then(|state| state.data_folder().map(Path::to_owned));
+            self.read().ok().flatten().and_then(|state| state.data_root().map(Path::to_owned));
         let parent = saved.unwrap_or_else(|| recovery::data_root(self));
         staging::swap(&parent)?;
         staging::clean_up(&parent);
@@ -467,7 +467,7 @@ impl Home {
 
     /// Records the parent of the data directories, so that they can be found if the state file is
     /// lost.
-    pub fn note_data(&self, dir: &Path) -> Result<(), ClusterError> {
+    pub fn save_data_root(&self, dir: &Path) -> Result<(), ClusterError> {
         let path = self.dir.join(DATA);
         if dir == self.dir {
             // The default location needs no record, but a copied directory may still have the
@@ -661,13 +661,13 @@ mod tests {
     fn secret_is_generated_once_and_private() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(&dir.path().join("dev"));
-        assert!(home.make().unwrap());
-        assert!(!home.make().unwrap());
+        assert!(home.create().unwrap());
+        assert!(!home.create().unwrap());
         let secret = home.secret().unwrap();
         assert_eq!(secret.len(), 64);
         assert_eq!(home.secret().unwrap(), secret);
-        assert_eq!(fs::metadata(home.folder().join(SECRET)).unwrap().mode() & 0o777, 0o600);
-        assert_eq!(fs::metadata(home.folder()).unwrap().mode() & 0o777, 0o700);
+        assert_eq!(fs::metadata(home.dir().join(SECRET)).unwrap().mode() & 0o777, 0o600);
+        assert_eq!(fs::metadata(home.dir()).unwrap().mode() & 0o777, 0o700);
     }
 
     #[test]
@@ -684,11 +684,11 @@ mod tests {
     async fn lock_is_exclusive() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(&dir.path().join("dev"));
-        home.make().unwrap();
-        let lock = home.turn().await.unwrap();
+        home.create().unwrap();
+        let lock = home.lock().await.unwrap();
         let waiting = tokio::spawn({
             let home = home.clone();
-            async move { home.turn().await }
+            async move { home.lock().await }
         });
         tokio::task::yield_now().await;
         assert!(!waiting.is_finished());
@@ -697,10 +697,10 @@ mod tests {
 
         // If the holder removes the cluster, the waiter gets an error instead of a lock on a
         // deleted file.
-        let lock = home.turn().await.unwrap();
+        let lock = home.lock().await.unwrap();
         let waiting = tokio::spawn({
             let home = home.clone();
-            async move { home.turn().await }
+            async move { home.lock().await }
         });
         tokio::task::yield_now().await;
         home.remove().unwrap();
@@ -725,12 +725,12 @@ mod tests {
     async fn directory_is_unused_only_for_first_lock_holder() {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(&dir.path().join("dev"));
-        assert!(home.make().unwrap());
-        let lock = home.turn().await.unwrap();
+        assert!(home.create().unwrap());
+        let lock = home.lock().await.unwrap();
         assert!(home.is_unused().unwrap());
         home.secret().unwrap();
         drop(lock);
-        let _turn = home.turn().await.unwrap();
+        let _turn = home.lock().await.unwrap();
         assert!(!home.is_unused().unwrap());
     }
 }

@@ -19,7 +19,7 @@ use crate::types::{BrokerId, CollectMap as _, HostPort, OrderBy as _};
 /// Builds the state from the running nodes, and adds a stopped node for each other data directory.
 /// Returns `None` if no node is running.
 pub fn from_running(home: &Home) -> Option<ClusterState> {
-    let running = spawn::running_nodes_of(home.folder());
+    let running = spawn::running_nodes_of(home.dir());
     let mut nodes: Vec<NodeState> =
         running.iter().filter_map(|(pid, args)| node(home, *pid, args)).collect();
     let dir = nodes.first()?.data.parent()?.to_owned();
@@ -55,7 +55,7 @@ pub fn adopt(home: &Home, state: &mut ClusterState) {
     if state.nodes.iter().all(|node| node.alive().is_some()) {
         return;
     }
-    for (pid, args) in spawn::running_nodes_of(home.folder()) {
+    for (pid, args) in spawn::running_nodes_of(home.dir()) {
         let node = id_in(&args)
             .and_then(|id| state.node_mut(id).ok())
             .filter(|node| node.alive().is_none());
@@ -128,14 +128,14 @@ pub fn from_data(home: &Home) -> ClusterState {
 
 /// Returns the recorded parent of the data directories, or else the cluster's directory.
 pub fn data_root(home: &Home) -> PathBuf {
-    home.data().unwrap_or_else(|| home.folder().to_owned())
+    home.data().unwrap_or_else(|| home.dir().to_owned())
 }
 
 /// Returns the name of a cluster other than `except` that keeps its data directories in `dir`.
 pub fn owner_of(dir: &Path, except: &Home) -> Option<String> {
     // A symlink gives one directory several paths.
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let data = |home: &Home| home.read().ok().flatten()?.data_folder().map(Path::to_owned);
+    let data = |home: &Home| home.read().ok().flatten()?.data_root().map(Path::to_owned);
     let uses_dir = |home: &Home| {
         home != except && real(&data(home).unwrap_or_else(|| data_root(home))) == real(dir)
     };
@@ -144,7 +144,7 @@ pub fn owner_of(dir: &Path, except: &Home) -> Option<String> {
 
 /// Returns the file that receives a node's stdout and stderr.
 pub fn log_path(home: &Home, id: BrokerId) -> PathBuf {
-    home.folder().join(format!("node-{id}.log"))
+    home.dir().join(format!("node-{id}.log"))
 }
 
 /// Returns the sorted ids of the nodes that have data in `dir`. A `node-N` directory counts only if

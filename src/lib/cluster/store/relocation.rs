@@ -29,8 +29,8 @@ pub fn relocate(home: &Home, mut state: ClusterState) -> ClusterState {
     for node in &mut state.nodes {
         let id = node.id();
         node.data = match node.data.strip_prefix(&old_dir) {
-            Ok(relative) => home.folder().join(relative),
-            Err(_) if belongs_to_original(&node.data) => home.folder().join(format!("node-{id}")),
+            Ok(relative) => home.dir().join(relative),
+            Err(_) if belongs_to_original(&node.data) => home.dir().join(format!("node-{id}")),
             Err(_) => node.data.clone(),
         };
         node.log = log_path(home, id);
@@ -59,8 +59,8 @@ pub fn is_new_copy(home: &Home) -> bool {
 fn written_for(home: &Home, state: &ClusterState) -> Option<PathBuf> {
     let old_dir = state.dir()?;
     // Compare inodes too, because a symlink gives one directory several paths.
-    let is_here = old_dir == home.folder()
-        || File::open(old_dir).is_ok_and(|old_dir| is_same_file(&old_dir, home.folder()));
+    let is_here = old_dir == home.dir()
+        || File::open(old_dir).is_ok_and(|old_dir| is_same_file(&old_dir, home.dir()));
     (!is_here).then(|| old_dir.to_owned())
 }
 
@@ -79,7 +79,7 @@ mod tests {
     /// Returns a running cluster with one node's data inside its directory and another's outside.
     fn cluster(dir: &Path) -> (Home, ClusterState) {
         let home = Home::at(&dir.join("dev"));
-        home.make().unwrap();
+        home.create().unwrap();
         let node = |id: i32, data: PathBuf| {
             fs::create_dir_all(data.join("t-0")).unwrap();
             fs::write(data.join(RECORDS), "kept").unwrap();
@@ -91,8 +91,7 @@ mod tests {
             node.process = Process::of(std::process::id().cast_signed());
             node
         };
-        let nodes =
-            vec![node(1, home.folder().join("node-1")), node(2, dir.join("elsewhere/node-2"))];
+        let nodes = vec![node(1, home.dir().join("node-1")), node(2, dir.join("elsewhere/node-2"))];
         let state = ClusterState::new("dev".to_owned(), nodes);
         home.write(&state).unwrap();
         (home, state)
@@ -104,12 +103,12 @@ mod tests {
         let (home, state) = cluster(dir.path());
         let copy = Home::at(&dir.path().join("backup"));
         let secret = home.secret().unwrap();
-        fs::create_dir_all(copy.folder().join("node-1/t-0")).unwrap();
+        fs::create_dir_all(copy.dir().join("node-1/t-0")).unwrap();
         for file in ["cluster.json", "secret", &format!("node-1/{RECORDS}")] {
-            fs::copy(home.folder().join(file), copy.folder().join(file)).unwrap();
+            fs::copy(home.dir().join(file), copy.dir().join(file)).unwrap();
         }
         let cluster = Cluster::open(&copy).await.unwrap();
-        assert_eq!((cluster.state().name.as_str(), cluster.state().living()), ("backup", vec![]));
+        assert_eq!((cluster.state().name.as_str(), cluster.state().live_ids()), ("backup", vec![]));
         assert_ne!(copy.secret().unwrap(), secret, "the original's nodes must reject the copy's");
         cluster.remove().unwrap();
         assert!(!copy.exists());
@@ -123,10 +122,10 @@ mod tests {
         let (home, state) = cluster(dir.path());
         let secret = home.secret().unwrap();
         let moved = Home::at(&dir.path().join("shop"));
-        fs::rename(home.folder(), moved.folder()).unwrap();
+        fs::rename(home.dir(), moved.dir()).unwrap();
         let cluster = Cluster::open(&moved).await.unwrap();
         assert_eq!((cluster.state().name.as_str(), moved.secret().unwrap()), ("shop", secret));
-        assert_eq!(cluster.state().living(), state.living());
+        assert_eq!(cluster.state().live_ids(), state.live_ids());
         assert!(
             cluster
                 .state()
@@ -141,7 +140,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (home, state) = cluster(dir.path());
         let link = dir.path().join("link");
-        std::os::unix::fs::symlink(home.folder(), &link).unwrap();
+        std::os::unix::fs::symlink(home.dir(), &link).unwrap();
         assert_eq!(Home::at(&link).read().unwrap(), Some(state));
     }
 }

@@ -15,8 +15,8 @@ use crate::broker::StoredMetadata;
 use crate::cluster::lifecycle::log_maintenance::checkpoint_logs;
 use crate::cluster::lifecycle::start::check_data_unlocked;
 use crate::cluster::{Cluster, ClusterError, Home, Process, State};
-use crate::log::DataFolder;
-use crate::os::{remove_tree, sync_all, sync_folder};
+use crate::log::DataDir;
+use crate::os::{remove_tree, sync_all, sync_dir};
 use crate::types::files::BOOT;
 use crate::types::{BrokerId, WallMs};
 
@@ -59,7 +59,7 @@ impl Home {
     /// Returns the cluster's snapshots, sorted by name.
     #[doc(hidden)]
     pub fn snapshots(&self) -> Vec<Snapshot> {
-        let entries = fs::read_dir(self.folder().join(SNAPSHOTS)).into_iter().flatten().flatten();
+        let entries = fs::read_dir(self.dir().join(SNAPSHOTS)).into_iter().flatten().flatten();
         let mut names: Vec<String> =
             entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
         names.sort();
@@ -69,7 +69,7 @@ impl Home {
     /// Returns the snapshot with this name, if there is one.
     #[doc(hidden)]
     pub fn snapshot(&self, name: &str) -> Option<Snapshot> {
-        let dir = self.folder().join(SNAPSHOTS).join(check_snapshot_name(name).ok()?);
+        let dir = self.dir().join(SNAPSHOTS).join(check_snapshot_name(name).ok()?);
         let nodes = Some(ids_in(&dir, "node-")).filter(|nodes| !nodes.is_empty())?;
         let since_epoch = fs::metadata(&dir)
             .ok()?
@@ -87,7 +87,7 @@ impl Home {
 
     /// Deletes all snapshots. Unrelated files are kept.
     pub(super) fn remove_snapshots(&self) -> Result<(), ClusterError> {
-        let parent = self.folder().join(SNAPSHOTS);
+        let parent = self.dir().join(SNAPSHOTS);
         if parent.is_dir() {
             let saved = self.snapshots().into_iter().map(|snapshot| snapshot.dir);
             for dir in saved.chain([NEW, OLD].map(|name| parent.join(name))) {
@@ -104,7 +104,7 @@ impl Cluster {
     /// during the copy, which blocks.
     #[doc(hidden)]
     pub async fn save_snapshot(&self, name: &str) -> Result<Snapshot, ClusterError> {
-        let parent = self.home.folder().join(SNAPSHOTS);
+        let parent = self.home.dir().join(SNAPSHOTS);
         let name = check_snapshot_name(name).map_err(|reason| self.state.invalid(reason))?;
         let new = parent.join(NEW);
         let old = parent.join(OLD);
@@ -122,7 +122,7 @@ impl Cluster {
                 fs::rename(&dir, &old)?;
             }
             fs::rename(&new, &dir)?;
-            sync_folder(&parent)?;
+            sync_dir(&parent)?;
             remove_tree(&old)
         };
         let mut saved = self.copy_data(&new);
@@ -161,14 +161,14 @@ impl Cluster {
         data_dir::copy_all(&pairs)?;
         // In a snapshot, this file means only that the copy is complete.
         for (data, copy) in &pairs {
-            if !DataFolder::is_complete(data) && copy.join(BOOT).exists() {
+            if !DataDir::is_complete(data) && copy.join(BOOT).exists() {
                 fs::remove_file(copy.join(BOOT)).map_err(io_error_at(copy))?;
             }
         }
         drop(paused);
 
         let copies: Vec<PathBuf> = pairs.into_iter().map(|(_, copy)| copy).collect();
-        StoredMetadata::read(&copies).map(drop).map_err(io_error_at(self.home.folder()))
+        StoredMetadata::read(&copies).map(drop).map_err(io_error_at(self.home.dir()))
     }
 
     /// Deletes a snapshot.

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use super::data_dir;
 use super::home::io_error_at;
 use crate::cluster::{ClusterError, ClusterState};
-use crate::os::{remove_tree, sync_folder};
+use crate::os::{remove_tree, sync_dir};
 use crate::types::BrokerId;
 use crate::types::files::DIVERGED_QUORUM;
 
@@ -31,7 +31,7 @@ impl StagedData {
     /// Creates an empty staging directory. Fails if a data directory could not be renamed later.
     pub(in crate::cluster) fn new(state: &ClusterState) -> Result<StagedData, ClusterError> {
         let parent = state
-            .data_folder()
+            .data_root()
             .ok_or_else(|| state.invalid("it has no nodes; run 'klog cluster up'"))?
             .to_owned();
         let device = fs::metadata(&parent).map_err(io_error_at(&parent))?.dev();
@@ -55,7 +55,7 @@ impl StagedData {
     /// [`clean_up`] afterwards.
     pub(in crate::cluster) fn commit(&self) -> Result<(), ClusterError> {
         fs::rename(&self.dir, self.parent.join(COMMITTED)).map_err(io_error_at(&self.dir))?;
-        sync_folder(&self.parent).map_err(io_error_at(&self.dir))?;
+        sync_dir(&self.parent).map_err(io_error_at(&self.dir))?;
         swap(&self.parent)
     }
 }

@@ -129,7 +129,7 @@ impl fmt::Display for State {
 
 impl State {
     pub(in crate::cluster) fn of(process: Option<&Process>, wanted: DesiredState) -> State {
-        match (process.map_or(ProcessState::Gone, Process::life), wanted) {
+        match (process.map_or(ProcessState::Gone, Process::state), wanted) {
             (ProcessState::Running | ProcessState::Ending, _) => State::Running,
             (ProcessState::Paused, _) => State::Paused,
             (ProcessState::Gone, DesiredState::Stopped) => State::Stopped,
@@ -139,7 +139,7 @@ impl State {
     }
 
     /// Returns whether the process exists, running or paused.
-    pub fn lives(self) -> bool {
+    pub fn is_alive(self) -> bool {
         match self {
             State::Running | State::Paused => true,
             State::Stopped | State::Killed | State::Died => false,
@@ -206,7 +206,7 @@ impl NodeState {
 
     /// Returns the node's process if it is running or paused.
     pub fn alive(&self) -> Option<&Process> {
-        self.process.as_ref().filter(|process| process.lives())
+        self.process.as_ref().filter(|process| process.is_alive())
     }
 }
 
@@ -272,13 +272,13 @@ impl ClusterState {
     }
 
     /// Returns the ids of the nodes that are running or paused.
-    pub fn living(&self) -> Vec<BrokerId> {
+    pub fn live_ids(&self) -> Vec<BrokerId> {
         self.nodes.iter().filter(|node| node.alive().is_some()).map(NodeState::id).collect()
     }
 
     /// Returns [`ClusterError::Running`] if any node is running or paused.
     pub fn is_down(&self) -> Result<(), ClusterError> {
-        match self.living() {
+        match self.live_ids() {
             none if none.is_empty() => Ok(()),
             nodes => Err(ClusterError::Running { name: self.name.clone(), nodes }),
         }
@@ -290,7 +290,7 @@ impl ClusterState {
     }
 
     /// Returns the parent of the data directories.
-    pub fn data_folder(&self) -> Option<&Path> {
+    pub fn data_root(&self) -> Option<&Path> {
         self.nodes.first()?.data.parent()
     }
 
@@ -324,7 +324,7 @@ impl ClusterState {
     ///
     /// Nodes with the most blocked links come first, because they are most likely the ones that the
     /// user isolated.
-    pub fn apart(&self) -> Vec<BrokerId> {
+    pub fn isolated_ids(&self) -> Vec<BrokerId> {
         let mut isolated: Vec<BrokerId> = self
             .ids()
             .into_iter()
@@ -371,7 +371,7 @@ mod tests {
         state.delays.insert(2, 50);
         let text = serde_json::to_string_pretty(&state).unwrap();
         assert_eq!(serde_json::from_str::<ClusterState>(&text).unwrap(), state);
-        assert_eq!(state.living(), [BrokerId::new(2).unwrap()]);
+        assert_eq!(state.live_ids(), [BrokerId::new(2).unwrap()]);
     }
 
     #[test]

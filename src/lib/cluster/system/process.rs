@@ -55,7 +55,7 @@ impl Process {
 
     /// Returns the current state. If the process is exiting, this blocks for up to 5 seconds until
     /// it has exited.
-    pub fn life(&self) -> ProcessState {
+    pub fn state(&self) -> ProcessState {
         let life = self.current_state();
         if life != ProcessState::Ending {
             return life;
@@ -76,8 +76,8 @@ impl Process {
     }
 
     /// Returns whether the process has not exited. A paused process is alive.
-    pub fn lives(&self) -> bool {
-        self.life() != ProcessState::Gone
+    pub fn is_alive(&self) -> bool {
+        self.state() != ProcessState::Gone
     }
 
     /// Opens a handle (a pidfd), or returns `None` if the process has exited. Fails if handles are
@@ -139,7 +139,7 @@ impl Process {
     /// async runtime.
     pub fn wait_gone(&self, within: Duration) -> bool {
         self.wait_for_exit(self.handle(), within);
-        !self.lives()
+        !self.is_alive()
     }
 
     /// Blocks for up to `within` until all threads have exited. A signal can end the wait early, so
@@ -168,7 +168,7 @@ impl Process {
     /// Waits for up to `within` until the process exits, and returns whether it has.
     pub async fn gone(&self, within: Duration) -> bool {
         let ended = async {
-            while self.lives() {
+            while self.is_alive() {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
@@ -238,11 +238,11 @@ mod tests {
     fn reused_pid_is_a_different_process() {
         let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
         let process = Process::of(child.id().cast_signed()).unwrap();
-        assert!(process.lives());
+        assert!(process.is_alive());
         let later = Process { began: process.began + 1, ..process.clone() };
         let other_boot = Process { boot: "another".to_owned(), ..process.clone() };
         for other in [later, other_boot] {
-            assert!(!other.lives());
+            assert!(!other.is_alive());
             assert!(!other.signal(Signal::KILL).unwrap());
         }
         assert!(child.try_wait().unwrap().is_none(), "no signal was sent");
@@ -266,7 +266,7 @@ mod tests {
         assert!(child.try_wait().unwrap().is_none(), "no signal was sent");
         assert!(process.signal_through(refused(), Signal::KILL).unwrap());
         process.wait_for_exit(refused(), Duration::from_secs(10));
-        assert!(!process.lives());
+        assert!(!process.is_alive());
         child.wait().unwrap();
         assert!(!process.signal_through(refused(), Signal::KILL).unwrap());
     }
@@ -285,7 +285,7 @@ mod tests {
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let process = Process::of(child.id().cast_signed());
         assert!(
-            process.is_some_and(|process| process.lives() && process.private_bytes().is_some())
+            process.is_some_and(|process| process.is_alive() && process.private_bytes().is_some())
         );
         child.wait().unwrap();
     }
@@ -298,7 +298,7 @@ mod tests {
             std::thread::yield_now();
         }
         let process = Process::child(pid).unwrap();
-        assert!(!process.lives());
+        assert!(!process.is_alive());
         assert_eq!(process.reap().unwrap(), "exit code 1");
         assert_eq!(Process::child(pid), None);
         assert!(child.wait().is_err(), "the child was already reaped");
@@ -310,7 +310,7 @@ mod tests {
         let process = Process::of(child.id().cast_signed()).unwrap();
         assert!(process.pause().unwrap());
         assert!(sys::all_threads_stopped(process.pid));
-        assert_eq!(process.life(), ProcessState::Paused);
+        assert_eq!(process.state(), ProcessState::Paused);
         child.kill().unwrap();
         child.wait().unwrap();
         assert!(!process.pause().unwrap());

@@ -65,7 +65,7 @@ impl ShutdownSignals {
 
     /// Returns a flag that the signal handler sets immediately. [`ShutdownSignals::next`] sees the
     /// signal only after the runtime has woken up.
-    pub fn has_come(&self) -> io::Result<Arc<AtomicBool>> {
+    pub fn received_flag(&self) -> io::Result<Arc<AtomicBool>> {
         let flag = Arc::new(AtomicBool::new(false));
         let hangup = self.hangup.is_some().then(SignalKind::hangup);
         for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {

@@ -112,7 +112,7 @@ pub fn spawn_service(
     args: &[OsString],
     output: [&Path; 2],
 ) -> io::Result<Process> {
-    let mut environment = with_markers(client_environment(home), SERVICE_OF, home.folder(), state);
+    let mut environment = with_markers(client_environment(home), SERVICE_OF, home.dir(), state);
     if service.is_exposed() && state.options.is_bridged() {
         environment.insert(BRIDGED_PORTS.into(), ALL_PORTS.into());
     }
@@ -256,7 +256,7 @@ pub fn client_environment(home: &Home) -> Variables {
         name == "KLOG_LOG" || name == "KLOG_CONSOLE_TOKEN" || !name.as_bytes().starts_with(b"KLOG_")
     });
     inherited
-        .chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into())))
+        .chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.dir().into())))
         .collect_map()
 }
 

@@ -70,7 +70,7 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
         .copied()
         .collect();
     ids.extend(local.iter().flat_map(|state| state.ids()));
-    let isolated = local.as_ref().map(|state| state.apart()).unwrap_or_default();
+    let isolated = local.as_ref().map(|state| state.isolated_ids()).unwrap_or_default();
     let describe = |id: BrokerId| {
         let broker = cluster.brokers.get(&id);
         let node = local.as_ref().and_then(|state| state.node(id).ok());
@@ -92,9 +92,9 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
         let controllable = if console.config.read_only { None } else { process };
         let actions = controllable.map(|state| {
             [
-                (if state.lives() { "kill" } else { "start" }, true),
-                (if state == State::Paused { "resume" } else { "pause" }, state.lives()),
-                (if has_fault { "heal" } else { "isolate" }, has_fault || state.lives()),
+                (if state.is_alive() { "kill" } else { "start" }, true),
+                (if state == State::Paused { "resume" } else { "pause" }, state.is_alive()),
+                (if has_fault { "heal" } else { "isolate" }, has_fault || state.is_alive()),
             ]
         });
         let address =
@@ -142,7 +142,7 @@ async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<Comm
         .arg("cluster")
         .args(args)
         .arg("--quiet")
-        .env(VARIABLE, home.folder())
+        .env(VARIABLE, home.dir())
         .env_remove(TOKEN_VARIABLE);
 
     let output = process.stdin(Stdio::null()).output().await.map_err(PageError::internal)?;
@@ -157,8 +157,8 @@ async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<Comm
         )));
     }
 
-    let has_name = Home::named(&home.name()).is_ok_and(|named| named.folder() == home.folder());
-    let name = if has_name { home.name() } else { home.folder().display().to_string() };
+    let has_name = Home::named(&home.name()).is_ok_and(|named| named.dir() == home.dir());
+    let name = if has_name { home.name() } else { home.dir().display().to_string() };
     Ok(args
         .iter()
         .fold(CommandLine::new("cluster", String::new()), CommandLine::arg)

@@ -415,7 +415,7 @@ async fn next_records(
         }
         Some(RangeEvent::Records { fetched, end }) => Ok(Some((fetched, end))),
         Some(RangeEvent::Truncated { tp, .. }) => Err(truncated(&tp)),
-        Some(RangeEvent::Failed { error: ClientError::Remade { .. }, .. }) => {
+        Some(RangeEvent::Failed { error: ClientError::TopicRecreated { .. }, .. }) => {
             Err(PageError::conflict("the topic was deleted and recreated during the scan"))
         }
         Some(RangeEvent::Failed { error, .. }) => Err(error.into()),
@@ -449,7 +449,7 @@ fn for_each_view(
             offset: record.offset.get(),
             timestamp: record.timestamp.map_or(-1, |time| time.0),
             batch,
-            marks: LogOffsets::default(),
+            offsets: LogOffsets::default(),
             index: 0,
         };
         match visit(&view) {

@@ -372,7 +372,7 @@ impl Group {
         let group = self.id.clone();
         let Some(consumers) = &mut self.consumers else { return };
         let result = consumers
-            .classic_member(&sync.whom)
+            .classic_member(&sync.sender)
             .and_then(|id| consumers.sync_reply(&id, sync, cx.cluster).map(|synced| (id, synced)));
         let reply = match result {
             Ok((id, synced)) => {

@@ -222,8 +222,10 @@ impl Group {
     ) {
         let mut records = Vec::new();
         match self.apply_heartbeat(cx, request, &mut records) {
-            Ok(reply) => self.write(cx, records, Some((ticket, Reply::Beat(Ok(reply))))),
-            Err(error) => cx.reply(ticket, Reply::Beat(Err(error))),
+            Ok(reply) => {
+                self.write(cx, records, Some((ticket, Reply::ConsumerHeartbeat(Ok(reply)))))
+            }
+            Err(error) => cx.reply(ticket, Reply::ConsumerHeartbeat(Err(error))),
         }
     }
 
@@ -233,7 +235,7 @@ impl Group {
         request: ConsumerHeartbeat,
         records: &mut Vec<Record>,
     ) -> Result<ConsumerHeartbeatReply, GroupError> {
-        let (id, kind) = request.check().map_err(GroupError::BadBeat)?;
+        let (id, kind) = request.check().map_err(GroupError::InvalidHeartbeat)?;
         let id = id.clone();
         if self.phase == Phase::Dead {
             return Err(GroupError::Dead);
@@ -578,10 +580,9 @@ impl ConsumerGroup {
         let (MemberLookup::Known(id)
         | MemberLookup::New(id)
         | MemberLookup::ReplacesStatic { before: id, .. }) = lookup;
-        let member = self
-            .members
-            .get(id)
-            .filter(|member| cluster.rights.is_some() && member.metadata.pattern.is_some())?;
+        let member = self.members.get(id).filter(|member| {
+            cluster.authorization.is_some() && member.metadata.pattern.is_some()
+        })?;
         (member.user.as_ref() != Some(&request.user)
             || member.metadata.client_host != request.client_host)
             .then(|| self.visible_topics(member, cluster))

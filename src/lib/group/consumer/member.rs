@@ -128,7 +128,7 @@ impl Consumer {
                 Requester { user, host: self.metadata.client_host.trim_start_matches('/') },
             ),
             None => {
-                cluster.rights.is_none()
+                cluster.authorization.is_none()
                     || cluster
                         .topic(topic)
                         .is_some_and(|(id, _)| self.target.iter().any(|tp| tp.0 == id))

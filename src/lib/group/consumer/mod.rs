@@ -101,7 +101,7 @@ pub struct ConsumerDescription {
     /// Whether it is a static member that has left temporarily.
     pub is_away: bool,
     /// The member's metadata and subscription.
-    pub says: ConsumerRecord,
+    pub metadata: ConsumerRecord,
     /// The partitions that it owns, by topic, including those that it is revoking.
     pub assigned: Vec<(TopicId, TopicName, Vec<i32>)>,
     /// The member's target assignment, by topic.
@@ -156,7 +156,7 @@ impl ConsumerGroup {
             id: member.id.clone(),
             epoch: member.current.epoch,
             is_away: member.current.is_away,
-            says: member.metadata.clone(),
+            metadata: member.metadata.clone(),
             assigned: named(
                 &mut member
                     .current
@@ -184,22 +184,22 @@ impl ConsumerGroup {
     /// have left temporarily. An older epoch is accepted for partitions that the member has owned
     /// since then (KIP-1251).
     pub(super) fn check_commit(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
-        if commit.whom.generation.is_none() && self.members.is_empty() {
+        if commit.sender.generation.is_none() && self.members.is_empty() {
             return Ok(());
         }
         let in_transaction = commit.producer_id.is_some();
-        if in_transaction && commit.whom.is_anonymous() {
+        if in_transaction && commit.sender.is_anonymous() {
             return Ok(());
         }
 
         let member = commit
-            .whom
+            .sender
             .member
             .as_ref()
             .and_then(|id| self.members.get(id))
             .ok_or(GroupError::UnknownMember)?;
         if member.metadata.classic.is_none() && !commit.knows_missing_groups && !in_transaction {
-            return Err(GroupError::EpochsNotSpoken);
+            return Err(GroupError::MemberEpochUnsupported);
         }
 
         let owned_all_since = |since: Generation| {
@@ -211,7 +211,7 @@ impl ConsumerGroup {
                 .is_some_and(|epoch| *epoch <= since)
             })
         };
-        let sent_epoch = if member.current.is_away { None } else { commit.whom.generation };
+        let sent_epoch = if member.current.is_away { None } else { commit.sender.generation };
         match sent_epoch {
             Some(epoch) if epoch == member.current.epoch => Ok(()),
             Some(epoch) if epoch < member.current.epoch && owned_all_since(epoch) => Ok(()),
@@ -265,7 +265,7 @@ impl ConsumerGroup {
         };
         let mut subscribed =
             topics.iter().map(TopicName::as_str).filter(|topic| self.subscriptions.contains(topic));
-        cluster.rights.is_some()
+        cluster.authorization.is_some()
             && self.subscriptions.has_patterns()
             && !subscribed.any(|topic| self.members.values().any(|member| reads(member, topic)))
     }
@@ -314,8 +314,8 @@ impl ConsumerGroup {
         for member in self.members.values() {
             let metadata = &member.metadata;
             // With ACLs, a regex can resolve to different topics for each member.
-            let seen_by =
-                (metadata.pattern.is_some() && cx.cluster.rights.is_some()).then_some(&member.id);
+            let seen_by = (metadata.pattern.is_some() && cx.cluster.authorization.is_some())
+                .then_some(&member.id);
             let reads = resolved
                 .entry((seen_by, &metadata.pattern, &metadata.topics))
                 .or_insert_with(|| {

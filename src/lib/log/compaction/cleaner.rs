@@ -80,7 +80,7 @@ impl KeyOffsets {
         if !self.last.is_empty() && self.last.len() + records_count > self.keys_max {
             return Ok(false);
         }
-        for_each_hashed(&self.hasher, &batch.unpack(usize::MAX)?, |record| {
+        for_each_hashed(&self.hasher, &batch.decompress(usize::MAX)?, |record| {
             if let Some(key) = record.key {
                 self.last.insert(key, record.offset);
             }
@@ -164,14 +164,14 @@ impl AbortedRanges {
 
 /// The parameters of a compaction run.
 #[derive(Clone, Debug, Default)]
-pub struct CleanRules {
+pub struct CleanerParams {
     /// The time of the run.
     pub now: WallMs,
     /// `delete.retention.ms`: how long a tombstone or marker is kept after the first run that saw
     /// it.
     pub delete_retention_ms: i64,
     /// Whether to keep tombstones and markers even if they have expired.
-    pub keeps_ends: bool,
+    pub keeps_tombstones: bool,
     /// The aborted transactions that overlap the compacted range.
     pub aborted: AbortedRanges,
     /// The last batch of each known producer. It is kept, even if empty, to preserve the producer's
@@ -206,7 +206,7 @@ pub(in crate::log) const FOREVER_MS: i64 = 100 * 365 * 24 * 3_600_000;
 #[derive(Debug)]
 pub struct Cleaner<'a> {
     keys: &'a KeyOffsets,
-    rules: CleanRules,
+    rules: CleanerParams,
     /// Producers with data seen since their last marker.
     open: BTreeSet<i64>,
     /// The offsets of abort markers whose transactions have no records left.
@@ -222,7 +222,7 @@ pub struct Cleaner<'a> {
 impl<'a> Cleaner<'a> {
     /// Creates a pass that keeps the latest record of each key in `keys`, and all records with
     /// other keys.
-    pub fn new(keys: &'a KeyOffsets, rules: CleanRules) -> Cleaner<'a> {
+    pub fn new(keys: &'a KeyOffsets, rules: CleanerParams) -> Cleaner<'a> {
         Cleaner {
             keys,
             rules,
@@ -282,7 +282,7 @@ impl<'a> Cleaner<'a> {
             // record costs 17 bytes.
             Horizon::Passed | Horizon::Ahead => out.extend_from_slice(batch.bytes()),
             Horizon::New(horizon) => {
-                let decompressed = batch.unpack(usize::MAX)?;
+                let decompressed = batch.decompress(usize::MAX)?;
                 out.extend(rebuild(
                     &decompressed,
                     header.attributes,
@@ -301,7 +301,7 @@ impl<'a> Cleaner<'a> {
             return Ok(());
         }
 
-        let decompressed = batch.unpack(usize::MAX)?;
+        let decompressed = batch.decompress(usize::MAX)?;
         let horizon = self.check_horizon(&header);
         let mut keep_flags = Vec::new();
         let mut kept = 0;
@@ -339,7 +339,7 @@ impl<'a> Cleaner<'a> {
                 FOREVER_MS.. => Horizon::Ahead,
                 ms => Horizon::New(self.rules.now.0.saturating_add(ms)),
             }
-        } else if header.base_timestamp > self.rules.now.0 || self.rules.keeps_ends {
+        } else if header.base_timestamp > self.rules.now.0 || self.rules.keeps_tombstones {
             Horizon::Ahead
         } else if header.last_offset() < self.removal_limit {
             Horizon::Passed
@@ -459,8 +459,8 @@ mod tests {
     const NOW: WallMs = WallMs(1_700_000_000_000);
     const RETENTION: i64 = 1000;
 
-    fn rules(now: WallMs) -> CleanRules {
-        CleanRules { now, delete_retention_ms: RETENTION, ..CleanRules::default() }
+    fn rules(now: WallMs) -> CleanerParams {
+        CleanerParams { now, delete_retention_ms: RETENTION, ..CleanerParams::default() }
     }
 
     /// Builds a batch at `base` from `key=value` words. A bare `key` is a tombstone.
@@ -492,7 +492,7 @@ mod tests {
         batch
     }
 
-    fn clean(log: &[u8], rules: CleanRules) -> Vec<u8> {
+    fn clean(log: &[u8], rules: CleanerParams) -> Vec<u8> {
         let mut keys = KeyOffsets::new(usize::MAX);
         for batch in split_batches(log) {
             assert!(keys.add(&batch.expect("a batch"), &rules.aborted).expect("records"));
@@ -511,7 +511,7 @@ mod tests {
         for batch in split_batches(log) {
             let batch = batch.expect("a batch");
             batch.check_crc().expect("its checksum");
-            let decompressed = batch.unpack(1 << 20).expect("decompresses");
+            let decompressed = batch.decompress(1 << 20).expect("decompresses");
             let records: Vec<String> = decompressed
                 .records()
                 .map(|record| {
@@ -603,7 +603,7 @@ mod tests {
     fn unlimited_delete_retention_sets_no_horizon() {
         let log = plain(0, "a b=1");
         for delete_retention_ms in [FOREVER_MS, i64::MAX] {
-            assert_eq!(clean(&log, CleanRules { delete_retention_ms, ..rules(NOW) }), log);
+            assert_eq!(clean(&log, CleanerParams { delete_retention_ms, ..rules(NOW) }), log);
         }
     }
 
@@ -638,9 +638,9 @@ mod tests {
         let abort = at(1, control_batch(ControlType::Abort, 0, producer, NOW.0));
         let log = [batch(0, "a=1", producer, true), abort].concat();
         let older = [&plain(0, "a=0")[..], &at(1, batch(1, "a=1", producer, true))].concat();
-        let older = clean(&older, CleanRules { aborted: aborted(1, 2), ..rules(NOW) });
+        let older = clean(&older, CleanerParams { aborted: aborted(1, 2), ..rules(NOW) });
         assert_eq!(show(&older), "0-0[0:a=0]", "an aborted record replaces no earlier value");
-        let aborted = CleanRules { aborted: aborted(0, 1), ..rules(NOW) };
+        let aborted = CleanerParams { aborted: aborted(0, 1), ..rules(NOW) };
         let first = clean(&log, aborted.clone());
         assert_eq!(show(&first), "1-1[marker]");
         let second = clean(&first, aborted.clone());
@@ -649,15 +649,15 @@ mod tests {
             BatchView::first(&second).expect("a batch").header().attributes.has_delete_horizon()
         );
         assert_eq!(clean(&second, aborted.clone()), second);
-        let late = CleanRules { now: WallMs(NOW.0 + RETENTION), ..aborted };
+        let late = CleanerParams { now: WallMs(NOW.0 + RETENTION), ..aborted };
         assert_eq!(
-            clean(&second, CleanRules { last: Some(1), ..late.clone() }),
+            clean(&second, CleanerParams { last: Some(1), ..late.clone() }),
             second,
             "the last batch is kept"
         );
         let last_of_producers = [(3, LastOfProducer::Marker { epoch: 0 })].into();
         assert_eq!(
-            clean(&second, CleanRules { last_of_producers, ..late.clone() }),
+            clean(&second, CleanerParams { last_of_producers, ..late.clone() }),
             second,
             "so does a producer's last marker"
         );

@@ -21,7 +21,9 @@ use std::iter::Peekable;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::cleaner::{AbortedRanges, CleanRules, Cleaner, FOREVER_MS, KeyOffsets, LastOfProducer};
+use super::cleaner::{
+    AbortedRanges, Cleaner, CleanerParams, FOREVER_MS, KeyOffsets, LastOfProducer,
+};
 use super::removal_offset::COMPACTION;
 use crate::host;
 use crate::log::error::io_at;
@@ -32,7 +34,7 @@ use crate::log::producers::Producer;
 use crate::log::segment::reader::BatchReader;
 use crate::log::segment::{FileKind, Segment, may_open_another};
 use crate::log::{AbortedTxn, Log, LogConfig, LogError, ReadError};
-use crate::os::{LogFile, remove_tree, sync_folder};
+use crate::os::{LogFile, remove_tree, sync_dir};
 use crate::types::{CollectMap as _, Offset, WallMs};
 use crate::wire::records::{BatchView, split_batches};
 
@@ -52,7 +54,7 @@ pub struct CompactJob {
     clean_to: Offset,
     /// The first offset that this run does not compact.
     end: Offset,
-    rules: CleanRules,
+    rules: CleanerParams,
     /// See [`CompactJob::removing_below`].
     removal_limit: i64,
     /// The aborted transactions that end in the source segments, and possibly some later ones.
@@ -138,7 +140,7 @@ impl CompactJob {
     /// keep the deleted records forever.
     #[must_use]
     pub fn keeping_tombstones(mut self) -> CompactJob {
-        self.rules.keeps_ends = true;
+        self.rules.keeps_tombstones = true;
         self
     }
 
@@ -189,7 +191,7 @@ impl CompactJob {
         // Sync the removal offset and the `.gapless` marker before creating gaps. Recovery would
         // otherwise take them for a power loss.
         sync_file(&self.dir.join(COMPACTION)).map_err(io_at(&*self.dir))?;
-        sync_folder(&self.dir).map_err(io_at(&*self.dir))?;
+        sync_dir(&self.dir).map_err(io_at(&*self.dir))?;
 
         let (keys, end) = self.build_key_map().map_err(io_at(&*self.dir))?;
         self.end = end;
@@ -212,7 +214,7 @@ impl CompactJob {
                 break;
             }
             // Make the swap durable before dropping `output` frees the old files.
-            sync_folder(&self.dir).map_err(io_at(&*self.dir))?;
+            sync_dir(&self.dir).map_err(io_at(&*self.dir))?;
             remove_tree(work).map_err(io_at(&*self.dir))?;
         }
         Ok(())
@@ -390,7 +392,7 @@ impl CompactJob {
             let _ = File::open(FileKind::Log.path(work, segment.base))?.set_modified(modified);
         }
         sync_segment(work, segment.base)?;
-        sync_folder(work)?;
+        sync_dir(work)?;
         segment.release_resources();
         Ok(segment)
     }
@@ -713,16 +715,16 @@ impl Log {
     }
 
     /// Returns the rules for a compaction up to `end`.
-    fn clean_rules(&self, now: WallMs, aborted: &[AbortedTxn], end: Offset) -> CleanRules {
+    fn clean_rules(&self, now: WallMs, aborted: &[AbortedTxn], end: Offset) -> CleanerParams {
         let last_of = |producer: &Producer| match producer.batches.back() {
             Some(batch) => LastOfProducer::Records { last: batch.last.get() },
             None => LastOfProducer::Marker { epoch: producer.epoch },
         };
         let producers = self.producers.entries.iter();
-        CleanRules {
+        CleanerParams {
             now,
             delete_retention_ms: self.config.topic.delete_retention_ms,
-            keeps_ends: false,
+            keeps_tombstones: false,
             aborted: AbortedRanges::new(aborted),
             last_of_producers: producers
                 .map(|(id, producer)| (*id, last_of(producer)))

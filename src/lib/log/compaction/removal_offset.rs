@@ -19,7 +19,7 @@ use crate::log::error::io_at;
 use crate::log::integrity::envelope;
 use crate::log::integrity::manifest::MANIFEST;
 use crate::log::{Log, LogError, Removal};
-use crate::os::{read_optional, remove_tree, replace_file, sync_folder, write_file};
+use crate::os::{read_optional, remove_tree, replace_file, sync_dir, write_file};
 use crate::types::Offset;
 use crate::types::files::SPARE;
 
@@ -157,5 +157,5 @@ fn link_files(dir: &Path, to: &Path) -> io::Result<()> {
             std::fs::copy(&from, to.join(&name))?;
         }
     }
-    sync_folder(to)
+    sync_dir(to)
 }

@@ -12,19 +12,19 @@ use crc_fast::crc32_iscsi as crc32c;
 
 use super::io_at;
 use crate::log::error::check_version;
-use crate::log::{Checkpoint, FolderError, Offsets};
+use crate::log::{Checkpoint, DataDirError, Offsets};
 use crate::types::{CollectMap as _, Offset, PartitionIndex, TopicName, TopicPartition};
 
 const CHECKSUM_ENTRY: &str = "klog:crc32c 0 ";
 
 /// Reads a checkpoint. A missing or empty file has no entries.
-pub(in crate::log) fn read(data: &Path, which: Checkpoint) -> Result<Offsets, FolderError> {
+pub(in crate::log) fn read(data: &Path, which: Checkpoint) -> Result<Offsets, DataDirError> {
     let path = data.join(which.name());
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Offsets::new()),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            return Err(FolderError::Malformed { path, what: "checkpoint" });
+            return Err(DataDirError::Malformed { path, what: "checkpoint" });
         }
         Err(error) => return Err(io_at(&path)(error)),
     };
@@ -32,7 +32,7 @@ pub(in crate::log) fn read(data: &Path, which: Checkpoint) -> Result<Offsets, Fo
     if text.is_empty() {
         Ok(Offsets::new())
     } else {
-        parse(&text).ok_or(FolderError::Malformed { path, what: "checkpoint" })
+        parse(&text).ok_or(DataDirError::Malformed { path, what: "checkpoint" })
     }
 }
 

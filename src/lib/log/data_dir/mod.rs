@@ -19,7 +19,7 @@ use crate::log::error::check_version;
 use crate::log::integrity::manifest::{MANIFEST, StoredManifest};
 use crate::os::{
     LockFile, ReadMap, boot_id, even_if_full, make_private, mount_id, read_optional, replace_file,
-    sync_all, sync_folder, write_file,
+    sync_all, sync_dir, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
 use crate::types::{BrokerId, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
@@ -40,7 +40,7 @@ pub enum Shutdown {
 
 /// The contents of `meta.properties`, which identify the owner of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FolderMeta {
+pub struct MetaProperties {
     /// The node id.
     pub node: BrokerId,
     /// The cluster id.
@@ -51,7 +51,7 @@ pub struct FolderMeta {
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum FolderError {
+pub enum DataDirError {
     /// Another process has locked it.
     #[error("{} is in use by another process", path.display())]
     Locked {
@@ -86,9 +86,9 @@ pub enum FolderError {
     },
 }
 
-pub(in crate::log) fn io_at(path: &Path) -> impl FnOnce(io::Error) -> FolderError {
+pub(in crate::log) fn io_at(path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
     let path = path.to_owned();
-    move |source| FolderError::Io { path, source }
+    move |source| DataDirError::Io { path, source }
 }
 
 fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
@@ -98,7 +98,7 @@ fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
 /// Returns the two parts of `klog-boot`. The first changes with a reboot or a different directory.
 /// The second changes if a copy is restored into the directory, which replaces the lock file, or if
 /// one of its file systems is remounted.
-fn boot_fingerprint(path: &Path) -> Result<[String; 2], FolderError> {
+fn boot_fingerprint(path: &Path) -> Result<[String; 2], DataDirError> {
     // Inode numbers are reused, so include the creation time if the file system has one.
     let which = |file: &fs::Metadata| {
         let created_at = file
@@ -176,14 +176,14 @@ pub struct FoundPartition {
     /// The partition, according to the directory's name.
     pub tp: TopicPartition,
     /// The directory's path.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The topic id from the manifest or `partition.metadata`, if either has one.
     pub topic_id: Option<TopicId>,
 }
 
 /// A data directory, which stays locked until this value is dropped.
 #[derive(Debug)]
-pub struct DataFolder {
+pub struct DataDir {
     path: PathBuf,
     /// The directory's device and inode.
     identity: (u64, u64),
@@ -195,20 +195,20 @@ pub struct DataFolder {
     _locks: [LockFile; 2],
 }
 
-impl DataFolder {
+impl DataDir {
     /// Locks the directory, and creates it with owner-only permissions if needed. Its data is not
-    /// changed before [`DataFolder::begin`].
-    pub fn open(path: &Path) -> Result<DataFolder, FolderError> {
+    /// changed before [`DataDir::begin`].
+    pub fn open(path: &Path) -> Result<DataDir, DataDirError> {
         make_private(path).map_err(io_at(path))?;
-        let locked = || FolderError::Locked { path: path.to_owned() };
-        let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
+        let locked = || DataDirError::Locked { path: path.to_owned() };
+        let own = LockFile::lock_dir(path).map_err(io_at(path))?.ok_or_else(locked)?;
         let lock = LockFile::take(&path.join(LOCK))
             .map_err(io_at(&path.join(LOCK)))?
             .ok_or_else(locked)?;
         let shutdown = last_shutdown(path);
         let identity = identity_of(path).map_err(io_at(path))?;
         let folds_case = path.join(LOCK.to_uppercase()).exists();
-        Ok(DataFolder {
+        Ok(DataDir {
             path: path.to_owned(),
             identity,
             shutdown,
@@ -220,7 +220,7 @@ impl DataFolder {
 
     /// Fails if the path no longer leads to this directory because it was moved, deleted or
     /// unmounted. The next start would not find data written after that.
-    pub fn check_in_place(&self) -> Result<(), FolderError> {
+    pub fn check_in_place(&self) -> Result<(), DataDirError> {
         let identity = identity_of(&self.path).map_err(io_at(&self.path))?;
         if identity != self.identity {
             let error = io::Error::other("the directory was replaced after the broker started");
@@ -276,10 +276,10 @@ impl DataFolder {
 
     /// Fails if the file system does not support `mmap`, which would otherwise show only once it
     /// holds records. `meta.properties` must exist.
-    pub fn check_maps(&self) -> Result<(), FolderError> {
+    pub fn check_maps(&self) -> Result<(), DataDirError> {
         match ReadMap::open(&self.path.join(META), 1) {
             Err(error) if error.raw_os_error() == Some(nix::libc::ENODEV) => {
-                Err(FolderError::NoMaps { path: self.path.clone() })
+                Err(DataDirError::NoMaps { path: self.path.clone() })
             }
             Ok(_) | Err(_) => Ok(()),
         }
@@ -294,7 +294,7 @@ impl DataFolder {
     ///
     /// Running out of file descriptors is an error. With `None`, a new topic would adopt the
     /// directory of a deleted one with the same name.
-    pub fn topic_id(&self, tp: &TopicPartition) -> Result<Option<TopicId>, FolderError> {
+    pub fn topic_id(&self, tp: &TopicPartition) -> Result<Option<TopicId>, DataDirError> {
         // The manifest comes first because it has a checksum.
         let dir = self.partition(tp);
         if let Some(manifest) =
@@ -311,7 +311,7 @@ impl DataFolder {
 
     /// Lists the partition directories. A directory such as `photos-3` that has neither a topic id
     /// nor a segment is ignored.
-    pub fn partitions(&self) -> Result<Vec<FoundPartition>, FolderError> {
+    pub fn partitions(&self) -> Result<Vec<FoundPartition>, DataDirError> {
         let mut found = Vec::new();
         for entry in fs::read_dir(&self.path).map_err(io_at(&self.path))? {
             let entry = entry.map_err(io_at(&self.path))?;
@@ -322,7 +322,7 @@ impl DataFolder {
             }
             let topic_id = self.topic_id(&tp)?;
             if topic_id.is_some() || holds_segment(&dir) {
-                found.push(FoundPartition { topic_id, tp, folder: dir });
+                found.push(FoundPartition { topic_id, tp, dir });
             }
         }
         found.order_by(|a, b| a.tp.cmp(&b.tp));
@@ -331,7 +331,7 @@ impl DataFolder {
 
     /// Lists the directories that the last run did not finish deleting, each with its original
     /// name. A very long name is shortened.
-    pub fn leftovers(&self) -> Result<Vec<(String, Removal)>, FolderError> {
+    pub fn leftovers(&self) -> Result<Vec<(String, Removal)>, DataDirError> {
         let entries = fs::read_dir(&self.path)
             .and_then(Iterator::collect::<io::Result<Vec<_>>>)
             .map_err(io_at(&self.path))?;
@@ -345,8 +345,8 @@ impl DataFolder {
     }
 
     /// Writes `klog-opening`, which tells the launcher that recovery is in progress.
-    /// [`DataFolder::begin`] removes it.
-    pub fn note_opening(&self) {
+    /// [`DataDir::begin`] removes it.
+    pub fn mark_opening(&self) {
         // Without the file the launcher waits less long, which matters only after a power loss.
         let _ = write_file(&self.path.join(OPENING), std::process::id().to_string().as_bytes());
     }
@@ -356,7 +356,7 @@ impl DataFolder {
     ///
     /// A crash before this call leaves the markers unchanged, so the next start repeats the same
     /// recovery.
-    pub fn begin(&self) -> Result<(), FolderError> {
+    pub fn begin(&self) -> Result<(), DataDirError> {
         let boot = boot_fingerprint(&self.path)?.concat();
         let path = self.path.join(BOOT);
         even_if_full(write_file, &path, boot.as_bytes()).map_err(io_at(&path))?;
@@ -365,7 +365,7 @@ impl DataFolder {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             // Sync the removal. If the marker reappeared after a power loss, recovery would trust
             // logs that were never closed.
-            Ok(()) => sync_folder(&self.path).map_err(io_at(&self.path.join(CLEAN))),
+            Ok(()) => sync_dir(&self.path).map_err(io_at(&self.path.join(CLEAN))),
             Err(error) => Err(io_at(&self.path.join(CLEAN))(error)),
         }
     }
@@ -379,14 +379,14 @@ impl DataFolder {
         }
     }
 
-    /// Returns whether [`DataFolder::distrust`] was called.
+    /// Returns whether [`DataDir::distrust`] was called.
     pub fn is_failing(&self) -> bool {
         self.is_failing.load(Ordering::Relaxed)
     }
 
     /// Syncs all logs, with one call per file system. Recovery points may then be checkpointed at
-    /// the log end offsets. A failure calls [`DataFolder::distrust`].
-    pub fn sync(&self) -> Result<(), FolderError> {
+    /// the log end offsets. A failure calls [`DataDir::distrust`].
+    pub fn sync(&self) -> Result<(), DataDirError> {
         // A partition directory may be a symlink to another disk, or a mount point.
         let mut devices = BTreeMap::new();
         for entry in fs::read_dir(&self.path).into_iter().flatten().flatten() {
@@ -409,7 +409,7 @@ impl DataFolder {
 
     /// Syncs all logs and writes the clean shutdown marker. Call it last, after all logs are
     /// closed.
-    pub fn mark_clean(&self) -> Result<(), FolderError> {
+    pub fn mark_clean(&self) -> Result<(), DataDirError> {
         self.sync()?;
         let path = self.path.join(CLEAN);
         replace_file(&path, br#"{"version":0,"brokerEpoch":-1}"#).map_err(io_at(&path))
@@ -417,19 +417,19 @@ impl DataFolder {
 
     /// Reads a checkpoint. A missing file is empty, and entries that name no valid partition are
     /// skipped.
-    pub fn read_checkpoint(&self, which: Checkpoint) -> Result<Offsets, FolderError> {
+    pub fn read_checkpoint(&self, which: Checkpoint) -> Result<Offsets, DataDirError> {
         checkpoint::read(&self.path, which)
     }
 
     /// Removes the manifests if the last broker on this directory did not maintain them. Call it
     /// before writing a checkpoint.
-    pub(crate) fn drop_outdated_manifests(&self) -> Result<(), FolderError> {
+    pub(crate) fn drop_outdated_manifests(&self) -> Result<(), DataDirError> {
         if !checkpoint::lack_checksums(&self.path) {
             return Ok(());
         }
         let mut has_removed = false;
         for found in self.partitions()? {
-            let path = found.folder.join(MANIFEST);
+            let path = found.dir.join(MANIFEST);
             if !path.exists() {
                 continue;
             }
@@ -445,7 +445,7 @@ impl DataFolder {
         &self,
         which: Checkpoint,
         offsets: &Offsets,
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         self.check_in_place()?;
         let text = checkpoint::to_text(which, offsets);
         let path = self.path.join(which.name());
@@ -453,12 +453,12 @@ impl DataFolder {
     }
 
     /// Reads `meta.properties`. Returns `None` for a new directory.
-    pub fn read_meta(&self) -> Result<Option<FolderMeta>, FolderError> {
+    pub fn read_meta(&self) -> Result<Option<MetaProperties>, DataDirError> {
         read_meta(&self.path)
     }
 
     /// Writes `meta.properties`.
-    pub fn write_meta(&self, meta: &FolderMeta) -> Result<(), FolderError> {
+    pub fn write_meta(&self, meta: &MetaProperties) -> Result<(), DataDirError> {
         let path = self.path.join(META);
         let text = format!(
             "node.id={}\ndirectory.id={}\nversion=1\ncluster.id={}\n",
@@ -482,7 +482,7 @@ fn holds_segment(dir: &Path) -> bool {
 }
 
 /// Reads `meta.properties` in a data directory.
-pub(in crate::log) fn read_meta(data: &Path) -> Result<Option<FolderMeta>, FolderError> {
+pub(in crate::log) fn read_meta(data: &Path) -> Result<Option<MetaProperties>, DataDirError> {
     let path = data.join(META);
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,
@@ -497,13 +497,13 @@ pub(in crate::log) fn read_meta(data: &Path) -> Result<Option<FolderMeta>, Folde
     };
     check_version(value("version"), 1).map_err(io_at(&path))?;
     let meta = (|| {
-        Some(FolderMeta {
+        Some(MetaProperties {
             node: BrokerId::new(value("node.id")?.parse().ok()?)?,
             cluster_id: value("cluster.id")?.to_owned(),
             directory_id: value("directory.id").and_then(Uuid::parse).unwrap_or_default(),
         })
     })();
-    meta.map(Some).ok_or(FolderError::Malformed {
+    meta.map(Some).ok_or(DataDirError::Malformed {
         path,
         what: "meta.properties file (expected the lines cluster.id=ID and node.id=N); restore it \
              from a backup",
@@ -517,7 +517,7 @@ mod tests {
     #[test]
     fn disk_failure_is_recovered_like_power_loss() {
         let path = tempfile::tempdir().expect("a directory");
-        let start = || DataFolder::open(path.path()).expect("opens");
+        let start = || DataDir::open(path.path()).expect("opens");
         start().begin().expect("begins");
         assert_eq!(start().shutdown(), Shutdown::ProcessDied);
         let dir = start();
@@ -531,7 +531,7 @@ mod tests {
     #[test]
     fn remount_is_recovered_like_power_loss() {
         let path = tempfile::tempdir().expect("a directory");
-        drop(DataFolder::open(path.path()).expect("opens"));
+        drop(DataDir::open(path.path()).expect("opens"));
         let [dir, disks] = boot_fingerprint(path.path()).expect("exists");
         for (stored, shutdown) in [
             (&*disks, Shutdown::ProcessDied),
@@ -539,11 +539,7 @@ mod tests {
             ("", Shutdown::ProcessDied),
         ] {
             fs::write(path.path().join(BOOT), format!("{dir}{stored}")).expect("writes");
-            assert_eq!(
-                DataFolder::open(path.path()).expect("opens").shutdown(),
-                shutdown,
-                "{stored}"
-            );
+            assert_eq!(DataDir::open(path.path()).expect("opens").shutdown(), shutdown, "{stored}");
         }
     }
 
@@ -551,10 +547,10 @@ mod tests {
     #[test]
     fn backup_restored_into_the_same_directory_is_recovered_like_power_loss() {
         let path = tempfile::tempdir().expect("a directory");
-        DataFolder::open(path.path()).and_then(|dir| dir.begin()).expect("begins");
+        DataDir::open(path.path()).and_then(|dir| dir.begin()).expect("begins");
         fs::rename(path.path().join(LOCK), path.path().join("before")).expect("is moved");
         fs::copy(path.path().join("before"), path.path().join(LOCK)).expect("is copied");
-        assert_eq!(DataFolder::open(path.path()).expect("opens").shutdown(), Shutdown::PowerLost);
+        assert_eq!(DataDir::open(path.path()).expect("opens").shutdown(), Shutdown::PowerLost);
     }
 
     /// The copy may lack acknowledged records, and its files were copied at different times.
@@ -562,20 +558,19 @@ mod tests {
     fn copy_of_a_directory_in_use_is_recovered_like_power_loss() {
         let parent = tempfile::tempdir().expect("a directory");
         let [data, copy, moved] = ["data", "copy", "moved"].map(|name| parent.path().join(name));
-        DataFolder::open(&data).and_then(|dir| dir.begin()).expect("begins");
+        DataDir::open(&data).and_then(|dir| dir.begin()).expect("begins");
         fs::create_dir(&copy)
             .and_then(|()| fs::copy(data.join(BOOT), copy.join(BOOT)))
             .expect("copies");
         fs::rename(&data, &moved).and_then(|()| fs::rename(&copy, &data)).expect("renames");
-        let shutdowns =
-            [data, moved].map(|path| DataFolder::open(&path).expect("opens").shutdown());
+        let shutdowns = [data, moved].map(|path| DataDir::open(&path).expect("opens").shutdown());
         assert_eq!(shutdowns, [Shutdown::PowerLost, Shutdown::ProcessDied]);
     }
 
     #[test]
     fn failed_shutdown_sync_marks_the_disk_as_failing() {
         let parent = tempfile::tempdir().expect("a directory");
-        let dir = DataFolder::open(&parent.path().join("data")).expect("opens");
+        let dir = DataDir::open(&parent.path().join("data")).expect("opens");
         fs::rename(dir.path(), parent.path().join("away")).expect("renames");
         assert!(dir.mark_clean().is_err());
         assert!(dir.is_failing());
@@ -601,7 +596,7 @@ mod tests {
             )
             .expect("writes");
         }
-        let dir = DataFolder::open(path.path()).expect("opens");
+        let dir = DataDir::open(path.path()).expect("opens");
         let found: Vec<String> =
             dir.partitions().expect("lists").iter().map(|found| found.tp.to_string()).collect();
         assert_eq!(found, ["t-1", "t-2"]);

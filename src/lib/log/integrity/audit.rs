@@ -16,7 +16,7 @@ use crate::log::recovery::listing::files_of;
 use crate::log::recovery::open::{read_epochs, read_snapshot};
 use crate::log::segment::FileKind;
 use crate::log::{
-    Checkpoint, DamageReport, FolderError, Shutdown, allow_gaps, is_exchanging, partition_of,
+    Checkpoint, DamageReport, DataDirError, Shutdown, allow_gaps, is_exchanging, partition_of,
 };
 use crate::os::replace_file;
 use crate::types::Offset;
@@ -24,7 +24,7 @@ use crate::types::files::LEADER_EPOCHS;
 use crate::wire::records::{BatchBuilder, BatchHeader, BatchOptions};
 
 /// Checks the files of a data directory that belong to no partition.
-pub(crate) fn audit_data_folder(data: &Path) -> Vec<FolderError> {
+pub(crate) fn audit_data_dir(data: &Path) -> Vec<DataDirError> {
     if !data.is_dir() {
         return Vec::new();
     }
@@ -36,7 +36,7 @@ pub(crate) fn audit_data_folder(data: &Path) -> Vec<FolderError> {
     ];
     // A ZooKeeper-mode broker writes `broker.id`, and its directory can be inspected all the same.
     let meta_error = read_meta(data).err().filter(|error| {
-        matches!(error, FolderError::Io { .. }) || data.join(crate::types::files::QUORUM).exists()
+        matches!(error, DataDirError::Io { .. }) || data.join(crate::types::files::QUORUM).exists()
     });
 
     let mut errors = Vec::new();

@@ -28,7 +28,7 @@ use crate::log::segment::index::{AbortedTxn, checksum_of, read_entries};
 use crate::log::segment::reader::BatchReader;
 use crate::log::segment::{FileKind, Segment};
 use crate::log::{Log, LogError};
-use crate::os::{LogFile, disk_space, remove_tree, sync_folder};
+use crate::os::{LogFile, disk_space, remove_tree, sync_dir};
 use crate::types::{Offset, OrderBy as _, WallMs};
 use crate::wire::records::BatchView;
 
@@ -135,7 +135,7 @@ impl RepairJob {
             self.build_replacement(old, &work, &mut refetcher, &mut producers, &mut output)?;
         }
 
-        sync_folder(&work)?;
+        sync_dir(&work)?;
         // Damaged segments are swapped last, so that an interrupted swap is repeated as a whole.
         output.segments.order_by_key(|new| new.damaged_file == Some(FileKind::Log));
         Ok(output)
@@ -314,7 +314,7 @@ impl Replacements {
 impl Drop for Replacements {
     fn drop(&mut self) {
         // The next repair or recovery removes any leftovers.
-        if sync_folder(&self.dir).is_ok() {
+        if sync_dir(&self.dir).is_ok() {
             let _ = remove_tree(&self.dir.join(REPAIRING));
         }
 

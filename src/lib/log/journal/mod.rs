@@ -22,7 +22,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, sync_folder};
+use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, sync_dir};
 use crate::types::files::JOURNALS;
 use crate::types::{Offset, TopicPartition};
 
@@ -243,7 +243,7 @@ impl Journal {
 
         active.allocate(active.end + bytes_len, reserved)?;
         if frame.has_new_directory {
-            sync_folder(&self.dir)?;
+            sync_dir(&self.dir)?;
         }
         active.partitions.extend(frame.partitions.drain(..));
         active.write_and_sync(active.end, frame.seal(active.number))?;
@@ -261,7 +261,7 @@ impl Journal {
         let is_first_used = files.closed.as_ref().is_some_and(|closed| closed.name == first);
         let name = if is_first_used { second } else { first };
         let file = LogFile::open(&self.dir.join(name))?;
-        sync_folder(&self.dir)?;
+        sync_dir(&self.dir)?;
         let partitions = BTreeSet::new();
         Ok(JournalFile { name, file, number, end: 0, allocated: 0, partitions, has_failed: false })
     }
@@ -297,7 +297,7 @@ impl JournalFile {
 fn remove(dir: &Path, name: &str) -> io::Result<()> {
     match std::fs::remove_file(dir.join(name)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        Ok(()) | Err(_) => sync_folder(dir),
+        Ok(()) | Err(_) => sync_dir(dir),
     }
 }
 

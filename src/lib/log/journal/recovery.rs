@@ -13,11 +13,11 @@ use bytes::Buf as _;
 
 use super::frame::{self, Change, Entry};
 use super::{Journal, remove};
-use crate::log::data_dir::io_at as folder_io_at;
+use crate::log::data_dir::io_at as dir_io_at;
 use crate::log::error::io_at;
 use crate::log::file_op::FileOp;
 use crate::log::recovery::open::write_partition_metadata;
-use crate::log::{AppendError, DataFolder, FolderError, Log, LogError, Shutdown};
+use crate::log::{AppendError, DataDir, DataDirError, Log, LogError, Shutdown};
 use crate::types::files::{JOURNALED, JOURNALS};
 use crate::types::{LeaderEpoch, Offset, OrderBy as _, TopicId, TopicPartition, WallMs};
 use crate::wire::records::split_batches;
@@ -34,8 +34,8 @@ struct Tail<'a> {
 
 impl Journal {
     /// Makes the records in the last run's journal durable elsewhere, and removes its files. Blocks.
-    pub(crate) fn recover(data: &DataFolder) -> Result<(), FolderError> {
-        let names = oldest_first(data.path()).map_err(folder_io_at(data.path()))?;
+    pub(crate) fn recover(data: &DataDir) -> Result<(), DataDirError> {
+        let names = oldest_first(data.path()).map_err(dir_io_at(data.path()))?;
         if names.is_empty() {
             return Ok(());
         }
@@ -45,7 +45,7 @@ impl Journal {
         }
         data.sync()?;
         for name in names {
-            remove(data.path(), name).map_err(folder_io_at(&data.path().join(name)))?;
+            remove(data.path(), name).map_err(dir_io_at(&data.path().join(name)))?;
         }
         Ok(())
     }
@@ -53,7 +53,7 @@ impl Journal {
     /// Returns the partitions whose segments may lack records until [`Journal::recover`] has run.
     pub(crate) fn unrecovered(dir: &Path) -> io::Result<BTreeSet<TopicPartition>> {
         let names = oldest_first(dir)?;
-        if names.is_empty() || DataFolder::is_complete(dir) {
+        if names.is_empty() || DataDir::is_complete(dir) {
             return Ok(BTreeSet::new());
         }
         let files = read_files(dir, &names)?;
@@ -78,9 +78,9 @@ fn oldest_first(dir: &Path) -> io::Result<Vec<&'static str>> {
 }
 
 /// Writes each partition's tail to its directory, as its first offset followed by the batches.
-fn hand_out(data: &DataFolder, names: &[&str]) -> Result<(), FolderError> {
-    let files = read_files(data.path(), names).map_err(folder_io_at(data.path()))?;
-    let tails = tails_of(&files).map_err(folder_io_at(data.path()))?;
+fn hand_out(data: &DataDir, names: &[&str]) -> Result<(), DataDirError> {
+    let files = read_files(data.path(), names).map_err(dir_io_at(data.path()))?;
+    let tails = tails_of(&files).map_err(dir_io_at(data.path()))?;
 
     let mut written = Vec::new();
     for (tp, tail) in tails {
@@ -95,18 +95,18 @@ fn hand_out(data: &DataFolder, names: &[&str]) -> Result<(), FolderError> {
             Some(id) if id != tail.topic_id => continue,
             Some(_) => (),
             None => write_partition_metadata(&dir, tail.topic_id)
-                .map_err(|error| folder_io_at(&dir)(io::Error::other(error)))?,
+                .map_err(|error| dir_io_at(&dir)(io::Error::other(error)))?,
         }
         let temporary = path.with_extension("tmp");
         let content = [&tail.from.get().to_be_bytes()[..], &tail.batches.concat()].concat();
-        fs::write(&temporary, content).map_err(folder_io_at(&temporary))?;
+        fs::write(&temporary, content).map_err(dir_io_at(&temporary))?;
         written.push((temporary, path));
     }
 
     // One sync for all files, before any of them can be taken for complete.
     data.sync()?;
     for (temporary, path) in written {
-        fs::rename(temporary, &path).map_err(folder_io_at(&path))?;
+        fs::rename(temporary, &path).map_err(dir_io_at(&path))?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::log::tests::{CLEAN, NOW, POWER, batch, config, epoch, offset, open, read_all, stamped};
-use crate::log::{DataFolder, EndTxn, Log, RecoveryParams, ValidBatch};
+use crate::log::{DataDir, EndTxn, Log, RecoveryParams, ValidBatch};
 use crate::types::files::{JOURNALED, PARTITION_METADATA};
 use crate::wire::records::{Attributes, ProducerStamp};
 
@@ -64,7 +64,7 @@ impl Node {
         drop(log);
         let segment = dir.path().join("t-0/00000000000000000000.log");
         LogFile::open(&segment).and_then(|file| file.set_bytes_len(kept_len)).expect("cuts");
-        Journal::recover(&DataFolder::open(dir.path()).expect("opens")).expect("recovers");
+        Journal::recover(&DataDir::open(dir.path()).expect("opens")).expect("recovers");
         assert!(JOURNALS.iter().all(|name| !dir.path().join(name).exists()));
         let log = open(dir.path(), &config(&[]), params);
         Node { dir, journal, log }
@@ -167,7 +167,7 @@ fn deleted_partition_is_not_revived() {
     let mut node = Node::new(1 << 20);
     node.put(b"a", 0);
     node.log.delete().expect("deletes");
-    Journal::recover(&DataFolder::open(node.dir.path()).expect("opens")).expect("recovers");
+    Journal::recover(&DataDir::open(node.dir.path()).expect("opens")).expect("recovers");
     assert!(!node.dir.path().join("t-0").exists());
 }
 
@@ -203,7 +203,7 @@ fn lost_topic_id_and_aborted_transactions_are_recovered() {
     fs::create_dir(node.dir.path().join("t-0")).expect("creates");
     fs::write(node.dir.path().join("t-0").join(PARTITION_METADATA), "").expect("writes");
 
-    let data = DataFolder::open(node.dir.path()).expect("opens");
+    let data = DataDir::open(node.dir.path()).expect("opens");
     Journal::recover(&data).expect("recovers");
     assert_eq!(data.topic_id(&tp).expect("reads"), Some(topic_id));
     let mut log = open(node.dir.path(), &config(&[]), POWER);

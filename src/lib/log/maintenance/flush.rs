@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::host;
 use crate::log::segment::{FileKind, may_open_another};
 use crate::log::{Log, LogError, SyncPoint};
-use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
+use crate::os::{LogFile, is_out_of_files, sync_dir, write_back_gently};
 use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
@@ -104,7 +104,7 @@ impl FlushJob {
             sync_file(path)?;
         }
         for dir in &self.dirs {
-            sync_folder(dir)?;
+            sync_dir(dir)?;
         }
         Ok(())
     }
@@ -287,7 +287,7 @@ impl Log {
     /// Frees preallocated space and writes the indexes and a producer snapshot, so that the log
     /// reopens without a scan.
     ///
-    /// It does not sync. [`DataFolder::mark_clean`](crate::log::DataFolder::mark_clean) syncs all
+    /// It does not sync. [`DataDir::mark_clean`](crate::log::DataDir::mark_clean) syncs all
     /// closed logs at once.
     pub fn close(mut self, now: WallMs) -> Result<(), LogError> {
         if self.is_poisoned() {
@@ -303,7 +303,7 @@ impl Log {
 
         let is_written = self.appender.is_some();
         if let Some(appender) = &mut self.appender {
-            appender.cut_tail().map_err(failed)?;
+            appender.truncate_tail().map_err(failed)?;
         }
         if self.active().health.damage.is_none() {
             self.active_mut().index_max_timestamp(&dir).map_err(failed)?;

@@ -9,7 +9,7 @@ use super::removal::unique_sibling;
 use crate::host;
 use crate::log::segment::FileKind;
 use crate::log::{Log, ReadFrom};
-use crate::os::{disk_space, remove_tree, sync_folder};
+use crate::os::{disk_space, remove_tree, sync_dir};
 use crate::types::Offset;
 
 impl Log {
@@ -62,9 +62,9 @@ impl Log {
                     copy_range(&source, 0..segment.bytes_len, &target)?;
                 }
             }
-            sync_folder(&copy)?;
+            sync_dir(&copy)?;
             match copy.parent() {
-                Some(parent) => sync_folder(parent),
+                Some(parent) => sync_dir(parent),
                 None => Ok(()),
             }
         };

@@ -54,7 +54,7 @@ impl Log {
         self.truncation = TruncationState::Started;
 
         if let Some(mut appender) = self.appender.take() {
-            appender.cut_tail().map_err(failed)?;
+            appender.truncate_tail().map_err(failed)?;
         }
         let kept_to = match self.remove_from(self.segment_of(to) + 1) {
             Ok(()) => self.truncate_active(to, now).map_err(failed),

@@ -12,7 +12,7 @@ use crate::log::maintenance::flush::sync_segment;
 use crate::log::segment::index::AbortedTxn;
 use crate::log::segment::reader::BatchReader;
 use crate::log::segment::{FileKind, Segment};
-use crate::os::{LogFile, sync_folder};
+use crate::os::{LogFile, sync_dir};
 use crate::types::Offset;
 
 /// The result of replaying a segment.
@@ -59,7 +59,7 @@ impl Log {
             segment.add_aborted(aborted, &self.dir)?;
             if must_sync {
                 sync_segment(&self.dir, segment.base)?;
-                sync_folder(&self.dir)?;
+                sync_dir(&self.dir)?;
             }
         }
         Ok(())

@@ -16,7 +16,7 @@ use crate::log::integrity::repair::REPAIRING;
 use crate::log::maintenance::removal::remove_segment;
 use crate::log::segment::{FileKind, FileLens};
 use crate::log::{LogError, Shutdown};
-use crate::os::{LogFile, remove_tree, sync_folder};
+use crate::os::{LogFile, remove_tree, sync_dir};
 use crate::types::files::{self, JOURNALED, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
 use crate::types::{CollectMap as _, Offset};
 use crate::wire::records::{BatchHeader, HEADER_LEN};
@@ -222,7 +222,7 @@ pub fn allow_gaps(dir: &Path) -> Result<(), LogError> {
     for from in files_of(FileKind::Gapless, dir)? {
         FileOp::Remove(FileKind::Gapless.path(dir, from)).apply()?;
     }
-    sync_folder(dir).map_err(io_at(dir))
+    sync_dir(dir).map_err(io_at(dir))
 }
 
 /// Returns whether a closed segment has both indexes. Timestamp lookups skip a segment with an

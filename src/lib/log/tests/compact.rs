@@ -158,7 +158,7 @@ fn last_of_keys(log: &Log) -> BTreeMap<Vec<u8>, (i64, Vec<u8>)> {
     let mut at = Offset::ZERO;
     while let Some(slice) = log.read(at, usize::MAX, log.end(), true).expect("reads") {
         for batch in split_batches(&slice.to_vec().expect("reads")) {
-            let batch = batch.expect("a batch").unpack(1 << 20).expect("decompresses");
+            let batch = batch.expect("a batch").decompress(1 << 20).expect("decompresses");
             assert!(batch.header().base_offset >= at.get(), "nothing comes twice");
             at = offset(batch.header().last_offset()).next();
             if batch.header().attributes.is_transactional() {

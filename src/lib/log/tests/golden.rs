@@ -62,7 +62,7 @@ fn kafka_log_matches_the_output_of_its_dump_tool() {
     for shutdown in [Shutdown::Clean, Shutdown::ProcessDied, Shutdown::PowerLost] {
         let temp = tempfile::tempdir().expect("a directory");
         copy(temp.path());
-        let dir = DataFolder::open(temp.path()).expect("opens");
+        let dir = DataDir::open(temp.path()).expect("opens");
         assert_eq!(dir.shutdown(), Shutdown::Clean);
         let meta = dir.read_meta().expect("reads").expect("exists");
         assert_eq!((meta.node.get(), meta.cluster_id.as_str()), (1, "jmB9AQKFQEWJ5i9ZcQDMzQ"));
@@ -87,7 +87,7 @@ fn kafka_log_matches_the_output_of_its_dump_tool() {
             let opened = RecoveryParams { recovery_point, ..RecoveryParams::after(shutdown) };
             // Kafka wrote this log in 2026, but with record timestamps from 2023, by which Kafka
             // would expire its producers. `NOW` is in 2023 too.
-            let log = Log::open(found.folder, found.tp.clone(), id, config(&[]), opened, NOW)
+            let log = Log::open(found.dir, found.tp.clone(), id, config(&[]), opened, NOW)
                 .expect("opens");
             assert_eq!(log.end(), recovery[&found.tp]);
             assert_eq!(log.latest_epoch(), Some(LeaderEpoch::ZERO));
@@ -105,7 +105,7 @@ fn kafka_log_matches_the_output_of_its_dump_tool() {
                     let view = BatchView::first(&bytes).expect("a batch");
                     view.check_crc().expect("its checksum");
                     records += view
-                        .unpack(1 << 20)
+                        .decompress(1 << 20)
                         .expect("decompresses")
                         .records()
                         .filter(Result::is_ok)

@@ -309,7 +309,8 @@ fn compaction_keeps_the_last_of_each_key_over_restarts() {
         let mut at = Offset::ZERO;
         while let Some(slice) = log.read(at, 5000, log.end(), true).expect("reads") {
             for view in split_batches(&slice.to_vec().expect("reads")) {
-                let decompressed = view.expect("a batch").unpack(1 << 20).expect("decompresses");
+                let decompressed =
+                    view.expect("a batch").decompress(1 << 20).expect("decompresses");
                 for record in decompressed.records().map(|record| record.expect("a record")) {
                     let value = record.value.expect("a value").to_vec();
                     found.insert(

@@ -150,7 +150,7 @@ fn consume(log: &Log) -> (Records, Offset) {
                 txn.producer_id == header.producer_id
                     && (txn.first..txn.last).contains(&header.base_offset)
             });
-            let decompressed = batch.unpack(usize::MAX).expect("decompresses");
+            let decompressed = batch.decompress(usize::MAX).expect("decompresses");
             for record in decompressed
                 .records()
                 .filter(|_| !is_aborted && !header.attributes.is_control())

@@ -32,7 +32,7 @@ fn mapped_and_direct_writes_interleave_correctly() {
             job.run();
         }
         if round % 501 == 500 {
-            appender.cut_tail().expect("truncates");
+            appender.truncate_tail().expect("truncates");
             assert_eq!(appender.file().bytes_len().expect("a length"), want.len() as u64);
         }
     }
@@ -76,12 +76,12 @@ fn prefault_job_does_nothing_after_the_tail_is_cut() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
     let job = busy(&mut appender);
-    appender.cut_tail().expect("truncates");
+    appender.truncate_tail().expect("truncates");
     job.run();
     assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
     let made = busy(&mut appender);
     made.run();
-    appender.cut_tail().expect("truncates");
+    appender.truncate_tail().expect("truncates");
     assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
     assert!(!appender.has_window());
     assert_eq!(
@@ -127,7 +127,7 @@ fn concurrent_prefault_jobs_overwrite_nothing() {
                 scope.spawn(move || job.run());
             }
             if round % 1501 == 1500 {
-                appender.cut_tail().expect("truncates");
+                appender.truncate_tail().expect("truncates");
                 assert_eq!(appender.file().bytes_len().expect("a length"), want.len() as u64);
             }
         }
@@ -232,7 +232,7 @@ fn fully_allocated_file_frees_its_unused_space() {
     for _ in 0..100 {
         appender.append(&[&[7; 100_000]]).expect("appends");
     }
-    appender.cut_tail().expect("truncates");
+    appender.truncate_tail().expect("truncates");
     assert_eq!(appender.file().bytes_len().expect("a length"), 10_001_000);
     assert_eq!(content(appender.file(), appender.end()), vec![7; 10_001_000]);
 }

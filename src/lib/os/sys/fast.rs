@@ -40,7 +40,7 @@ use rustix::process::{
 use super::{FileLength, lower_limit};
 use crate::os::durable::is_unsupported;
 
-/// Whether [`end_with_us`] has an effect.
+/// Whether [`terminate_with_parent`] has an effect.
 pub const HAS_PARENT_DEATH_SIGNAL: bool = true;
 /// The send flag that makes the kernel wait for more data before it sends a packet.
 pub const MORE_FOLLOWS: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_MORE);
@@ -315,7 +315,7 @@ pub fn lend_descriptors() {
 
 /// Makes the kernel send SIGTERM to the child when the thread that spawns it ends, even if the
 /// parent is killed. It does nothing on systems other than Linux.
-pub fn end_with_us(command: &mut Command) {
+pub fn terminate_with_parent(command: &mut Command) {
     let parent = getpid();
     let set_death_signal = move || {
         set_parent_process_death_signal(Some(Signal::TERM))?;

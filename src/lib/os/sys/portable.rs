@@ -23,7 +23,7 @@ use rustix::net::{SocketType, bind, getsockname};
 use rustix::process::{Pid, Resource, Signal, getppid};
 
 use super::{BACKLOG_MAX, FileLength, lower_limit, memory_use};
-use crate::os::durable::{is_unsupported, sync_folder};
+use crate::os::durable::{is_unsupported, sync_dir};
 
 pub const HAS_PARENT_DEATH_SIGNAL: bool = false;
 pub const MORE_FOLLOWS: MsgFlags = MsgFlags::empty();
@@ -75,7 +75,7 @@ pub fn wait_for_write_back(_: &File, _: u64, _: u64) -> io::Result<()> {
 /// flushed only once per file system.
 pub fn sync_all(path: &Path) -> io::Result<()> {
     sync_entries(path, |path| fs::metadata(path))?;
-    sync_folder(path)
+    sync_dir(path)
 }
 
 fn sync_entries(dir: &Path, metadata_of: fn(&Path) -> io::Result<fs::Metadata>) -> io::Result<()> {
@@ -261,7 +261,7 @@ pub fn borrow_descriptor(_: &OwnedFd, _: RawFd) -> io::Result<OwnedFd> {
 pub fn lend_descriptors() {}
 
 /// Does nothing, because only Linux can signal a child when its parent ends.
-pub fn end_with_us(_: &mut Command) {}
+pub fn terminate_with_parent(_: &mut Command) {}
 
 /// A thread watches both conditions, because macOS rejects a data limit below the address space
 /// that a process starts with.

@@ -39,13 +39,13 @@ fn start(dir: &Path, leader_epoch: i32, is_in_sync: bool) -> Driver<Unobserved> 
         eligible: BTreeMap::new(),
     };
     let rules = ReplicaConfig { min_in_sync: Some(1), lag_ms_max: 1000, elects_uncleanly: false };
-    let marks = LogOffsets {
+    let offsets = LogOffsets {
         start: log.start(),
         high_watermark: log.end(),
         end: log.end(),
         synced_end: None,
     };
-    Driver::new(log, Replica::new(me, Tick::default(), assignment, rules, marks), Unobserved)
+    Driver::new(log, Replica::new(me, Tick::default(), assignment, rules, offsets), Unobserved)
 }
 
 fn leader(removal_offset: i64, is_clean: bool) -> Option<LeaderCompaction> {
@@ -77,7 +77,7 @@ fn receive(
     let (next, _) = driver
         .handle_fetch_response(&request, response, compaction, Tick::default(), NOW)
         .expect("applies");
-    (next != FetcherAction::Rest).then(|| driver.log().expect("open").end().get())
+    (next != FetcherAction::BackOff).then(|| driver.log().expect("open").end().get())
 }
 
 #[test]

@@ -101,7 +101,7 @@ impl<D: Disk> Quorum<D> {
         let ours = self.voter_set();
         match &message.voter_set {
             Some(theirs) if theirs.is_newer_than(&ours) => {
-                self.give_way_to(leader, theirs, &message.history)
+                self.yield_to(leader, theirs, &message.history)
             }
             Some(theirs)
                 if theirs.voters != ours.voters && !ours.has_majority_in(&message.followers) =>
@@ -122,7 +122,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Records that a peer has a conflicting history with newer voters.
-    pub(super) fn give_way_to(&mut self, peer: BrokerId, theirs: &VoterSet, history: &History) {
+    pub(super) fn yield_to(&mut self, peer: BrokerId, theirs: &VoterSet, history: &History) {
         let newer = theirs.voters.clone();
         // If this node became the only voter after the histories parted, both sides have changed
         // their voters. Only an operator can choose.

@@ -149,7 +149,7 @@ impl<D: Disk> Quorum<D> {
                     if !is_followed
                         && (self.is_only_voter() || self.conflicts_with(&report.history)) =>
                 {
-                    self.give_way_to(peer, &report.voter_set, &report.history);
+                    self.yield_to(peer, &report.voter_set, &report.history);
                 }
                 ReportOrigin::OtherCluster if !is_followed => {
                     self.diverge(

@@ -123,7 +123,7 @@ pub struct Node {
     /// A hash of all entries up to `applied`.
     pub digest: u64,
     /// Whether the node is the leader and is ready to serve.
-    pub i_lead: bool,
+    pub is_active_leader: bool,
     pub leader: Option<BrokerId>,
     /// The voters and the learners.
     pub members: (BTreeSet<BrokerId>, BTreeSet<BrokerId>),
@@ -195,7 +195,7 @@ impl TestCluster {
             disk: TestDisk::default(),
             applied: 0,
             digest: 0,
-            i_lead: false,
+            is_active_leader: false,
             leader: None,
             members: Default::default(),
             restores: 0,
@@ -232,7 +232,7 @@ impl TestCluster {
     pub fn crash(&mut self, node: i32) {
         let state = self.nodes.get_mut(&node).expect("a node");
         state.quorum = None;
-        state.i_lead = false;
+        state.is_active_leader = false;
         state.disk.crash(&mut self.random);
     }
 
@@ -240,7 +240,7 @@ impl TestCluster {
     pub fn replace_disk(&mut self, node: i32) {
         let state = self.nodes.get_mut(&node).expect("a node");
         state.quorum = None;
-        state.i_lead = false;
+        state.is_active_leader = false;
         state.leader = None;
         state.disk = TestDisk::default();
     }
@@ -263,7 +263,7 @@ impl TestCluster {
         let leads = self
             .nodes
             .iter()
-            .filter(|(_, state)| state.i_lead)
+            .filter(|(_, state)| state.is_active_leader)
             .map(|(node, _)| *node)
             .collect::<Vec<_>>();
         leads.into_iter().max_by_key(|node| self.quorum(*node).status().term)
@@ -277,7 +277,7 @@ impl TestCluster {
         if let Err(error) = quorum.drain(&mut out) {
             state.fatal_error = Some(error);
             state.quorum = None;
-            state.i_lead = false;
+            state.is_active_leader = false;
             return;
         }
         let status = quorum.status();
@@ -334,9 +334,9 @@ impl TestCluster {
                     "entry {index} at node {node}"
                 );
             }
-            Output::Role { leader, term, i_lead } => {
+            Output::Role { leader, term, is_active_leader } => {
                 it.leader = leader;
-                it.i_lead = i_lead;
+                it.is_active_leader = is_active_leader;
                 let earlier = self
                     .committed
                     .iter()
@@ -344,7 +344,7 @@ impl TestCluster {
                     .map(|(index, _)| *index)
                     .max();
                 assert!(
-                    !i_lead || it.applied > earlier.unwrap_or(0),
+                    !is_active_leader || it.applied > earlier.unwrap_or(0),
                     "a leader has applied the entries of earlier terms"
                 );
             }

@@ -170,7 +170,9 @@ fn idle_stable_leader_steps_down_without_backoff() {
     for _ in 0..6 {
         (0..timeout * 10).for_each(|_| cluster.step());
         cluster.partition(&[leader]);
-        cluster.steps_until(timeout * 2, "it steps down", |cluster| !cluster.nodes[&leader].i_lead);
+        cluster.steps_until(timeout * 2, "it steps down", |cluster| {
+            !cluster.nodes[&leader].is_active_leader
+        });
         cluster.heal();
         leader = cluster.leader().expect("one leads");
     }
@@ -196,7 +198,9 @@ fn isolated_leader_steps_down_and_rejoins_without_an_election() {
     cluster.steps_until(100, "another leader", |cluster| {
         cluster.leader().is_some_and(|now| now != leader)
     });
-    cluster.steps_until(100, "the old one steps down", |cluster| !cluster.nodes[&leader].i_lead);
+    cluster.steps_until(100, "the old one steps down", |cluster| {
+        !cluster.nodes[&leader].is_active_leader
+    });
     let now = cluster.leader().expect("there is one");
     let term = cluster.quorum(now).status().term;
     for _ in 0..100 {
@@ -216,7 +220,7 @@ fn leadership_is_transferred() {
     let (mut cluster, leader) = cluster_with_leader(3);
     assert!(cluster.propose(leader));
     cluster.step();
-    let successor = cluster.quorum(leader).best_heir().expect("somebody");
+    let successor = cluster.quorum(leader).best_successor().expect("somebody");
     cluster.quorum(leader).transfer_to(successor).expect("it leads");
     assert!(!cluster.propose(leader), "nothing is proposed meanwhile");
     cluster.steps_until(2, "the heir leads", |cluster| cluster.leader() == Some(successor.get()));
@@ -233,7 +237,7 @@ fn responsive_followers_are_active_at_every_tick() {
         cluster.quorum(leader).tick();
         let progress = cluster.quorum(leader).status().progress;
         assert_eq!(progress.values().filter(|progress| progress.active).count(), 3, "tick {tick}");
-        assert!(cluster.quorum(leader).best_heir().is_some(), "tick {tick}");
+        assert!(cluster.quorum(leader).best_successor().is_some(), "tick {tick}");
         // One round trip.
         for _ in 0..2 {
             (1..=3).for_each(|node| cluster.drain(node));
@@ -246,14 +250,14 @@ fn responsive_followers_are_active_at_every_tick() {
 fn silent_or_dead_follower_is_not_a_successor() {
     let (mut cluster, leader) = cluster_with_leader(3);
     cluster.step();
-    let silent = cluster.quorum(leader).best_heir().expect("two followers");
+    let silent = cluster.quorum(leader).best_successor().expect("two followers");
     cluster.crash(silent.get());
     (0..=ELECTION_TICKS).for_each(|_| cluster.step());
-    let other = cluster.quorum(leader).best_heir().expect("one follower");
+    let other = cluster.quorum(leader).best_successor().expect("one follower");
     assert_ne!(other, silent);
     cluster.crash(other.get());
     cluster.quorum(leader).peer_gone(other);
-    assert_eq!(cluster.quorum(leader).best_heir(), None);
+    assert_eq!(cluster.quorum(leader).best_successor(), None);
 }
 
 #[test]
@@ -262,7 +266,7 @@ fn repeated_transfers_reach_every_voter() {
     let mut leaders = Vec::new();
     for _ in 0..3 {
         (0..5).for_each(|_| cluster.step());
-        let successor = cluster.quorum(leader).best_heir().expect("somebody");
+        let successor = cluster.quorum(leader).best_successor().expect("somebody");
         cluster.quorum(leader).transfer_to(successor).expect("it leads");
         leader = successor.get();
         cluster.steps_until(2, "the heir leads", |cluster| cluster.leader() == Some(leader));

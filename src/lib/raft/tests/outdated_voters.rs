@@ -169,7 +169,7 @@ fn a_restored_founder_waits_for_the_newer_voters_and_catches_up() {
         assert!(cluster.quorum(1).receive_report(id(2), ReportOrigin::SameCluster, report));
         for _ in 0..LONG {
             cluster.step();
-            assert!(!cluster.nodes[&1].i_lead, "{new_count} voters");
+            assert!(!cluster.nodes[&1].is_active_leader, "{new_count} voters");
         }
 
         cluster.heal();
@@ -213,7 +213,7 @@ fn the_only_voter_waits_for_a_configured_voter_to_confirm_its_voters() {
     cluster.quorum(1).peer_gone(id(2));
     for _ in 0..LONG {
         cluster.step();
-        assert!(!cluster.nodes[&1].i_lead);
+        assert!(!cluster.nodes[&1].is_active_leader);
     }
 
     cluster.quorum(1).receive_report(id(3), ReportOrigin::SameCluster, confirming);

@@ -152,7 +152,7 @@ impl Store {
         loop {
             match consumer.poll(POLL_TIMEOUT).await? {
                 Some(
-                    Event::Remade(_)
+                    Event::TopicRecreated(_)
                     | Event::Failed {
                         error: ClientError::OffsetOutOfRange { .. } | ClientError::Truncated { .. },
                         ..

@@ -144,7 +144,7 @@ impl Watcher {
         }
         for machine in world.plan.nodes().into_iter().filter(|machine| *machine != faulty) {
             let Some(node) = world.nodes.serving(machine) else { continue };
-            if node.quorum.is_cut_off() && node.quorum.roles.members().voters.len() >= 3 {
+            if node.quorum.is_isolated() && node.quorum.roles.members().voters.len() >= 3 {
                 let details = format!(
                     "node {} is isolated, though only the disk of node {} hangs",
                     machine.0, faulty.0
@@ -265,7 +265,7 @@ impl Watcher {
     fn track_missing_controller(&mut self) {
         for machine in self.world.plan.nodes() {
             let Some(node) = self.world.nodes.serving(machine) else { continue };
-            if node.quorum.is_cut_off() && node.quorum.roles.role().leader.is_none() {
+            if node.quorum.is_isolated() && node.quorum.roles.role().leader.is_none() {
                 self.without_controller_at.insert(node.id(), Instant::now());
             }
         }

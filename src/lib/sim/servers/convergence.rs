@@ -33,7 +33,7 @@ pub fn check_metadata(world: &World) -> Result<(), String> {
     let first = nodes[0].metadata.watch().borrow().clone();
     for node in &nodes {
         let id = node.id();
-        if node.quorum.is_cut_off() || node.quorum.roles.role().leader.is_none() {
+        if node.quorum.is_isolated() || node.quorum.roles.role().leader.is_none() {
             return Err(format!("node {id} has no controller"));
         }
         if node.metadata.applied() != first.index {

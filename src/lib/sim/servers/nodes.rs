@@ -14,7 +14,7 @@ use crate::broker::{ClusterConfig, Node, Server, ServerConfig};
 use crate::client::peer::Secret;
 use crate::host::simulated::Machine;
 use crate::host::simulated::probes::Branch;
-use crate::log::DataFolder;
+use crate::log::DataDir;
 use crate::os::remove_tree;
 use crate::sim::report::Invariant;
 use crate::types::files::QUORUM;
@@ -206,7 +206,7 @@ async fn stop_gracefully(
         let roles = &node.expect("all nodes were serving").quorum.roles;
         if exit.is_err() {
             world.violate(Invariant::Liveness, format!("node {} does not stop", machine.0));
-        } else if roles.role().i_lead && roles.members().voters.len() > 1 {
+        } else if roles.role().is_active_leader && roles.members().voters.len() > 1 {
             let details = format!("controller {} has stopped without a handover", machine.0);
             world.violate(Invariant::Containment, details);
         }
@@ -281,7 +281,7 @@ async fn crash(world: &World, machine: Machine, shutdown: Shutdown) -> bool {
     }
     let data = data_dir(world, machine);
     let has_lost_power = machine.state().has_lost_power;
-    let is_complete = DataFolder::is_complete(&data) && !has_lost_power;
+    let is_complete = DataDir::is_complete(&data) && !has_lost_power;
 
     {
         let mut state = lock(&world.nodes.0[&machine].state);
@@ -294,7 +294,7 @@ async fn crash(world: &World, machine: Machine, shutdown: Shutdown) -> bool {
     machine.crash().await;
 
     if is_complete {
-        DataFolder::trust_copy(&data).expect("writes a file");
+        DataDir::trust_copy(&data).expect("writes a file");
     }
     has_lost_power
 }

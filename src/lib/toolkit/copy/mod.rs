@@ -329,7 +329,7 @@ impl<'a> Copier<'a> {
                     }
                 }
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
-                Some(Event::Remade(tps)) => {
+                Some(Event::TopicRecreated(tps)) => {
                     self.on_recreated(tps)?;
                     return Ok(CopyOutcome::Yielded);
                 }
@@ -368,7 +368,7 @@ impl<'a> Copier<'a> {
             self.stop_writing(&tp.topic);
         }
         if let Some(tp) = tps.iter().find(|tp| self.end(tp).is_some()) {
-            return Err(ClientError::Remade { tp: tp.clone() }.into());
+            return Err(ClientError::TopicRecreated { tp: tp.clone() }.into());
         }
         for topic in BTreeSet::from_iter(tps.into_iter().map(|tp| tp.topic)) {
             self.reporter.info(&format!(

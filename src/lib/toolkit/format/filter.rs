@@ -122,7 +122,7 @@ mod tests {
             key: None,
             value: Some(b"an error: \xff"),
             headers: HEADERS,
-            marks: LogOffsets::default(),
+            offsets: LogOffsets::default(),
             index: 0,
         }
     }

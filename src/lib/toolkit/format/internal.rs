@@ -130,7 +130,7 @@ mod tests {
             key,
             value,
             headers: &[],
-            marks: LogOffsets::default(),
+            offsets: LogOffsets::default(),
             index: 0,
         };
         let marker =

@@ -247,7 +247,7 @@ mod tests {
             key,
             value,
             headers,
-            marks: LogOffsets::default(),
+            offsets: LogOffsets::default(),
             index: 0,
         }
     }

@@ -271,9 +271,9 @@ impl NumberField {
             NumberField::LeaderEpoch => i64::from(view.batch.leader_epoch),
             NumberField::ProducerId => view.batch.producer_id,
             NumberField::ProducerEpoch => i64::from(view.batch.producer_epoch),
-            NumberField::LogStart => view.marks.log_start,
-            NumberField::LastStable => view.marks.last_stable,
-            NumberField::HighWatermark => view.marks.high_watermark,
+            NumberField::LogStart => view.offsets.log_start,
+            NumberField::LastStable => view.offsets.last_stable,
+            NumberField::HighWatermark => view.offsets.high_watermark,
             NumberField::Index => view.index as i64 + 1,
         }
     }
@@ -485,7 +485,7 @@ mod tests {
             key: None,
             value: Some(b"v\xff"),
             headers: HEADERS,
-            marks: LogOffsets { log_start: 1, last_stable: 300, high_watermark: 400 },
+            offsets: LogOffsets { log_start: 1, last_stable: 300, high_watermark: 400 },
             index: 6,
         }
     }

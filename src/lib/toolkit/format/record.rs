@@ -25,7 +25,7 @@ pub struct RecordView<'a> {
     /// The headers in their original order.
     pub headers: &'a [HeaderView<'a>],
     /// The partition's offsets at the time of the fetch.
-    pub marks: LogOffsets,
+    pub offsets: LogOffsets,
     /// The zero-based position in the output.
     pub index: u64,
 }
@@ -46,7 +46,7 @@ impl<'a> RecordView<'a> {
             key: record.key,
             value: record.value,
             headers,
-            marks: LogOffsets::of(fetched),
+            offsets: LogOffsets::of(fetched),
             index: 0,
         }
     }
@@ -122,12 +122,12 @@ pub struct LogOffsets {
 impl LogOffsets {
     /// Returns the partition's offsets at the time of the fetch.
     pub fn of(fetched: &Fetched) -> LogOffsets {
-        let marks = fetched.partition_offsets();
+        let offsets = fetched.partition_offsets();
         let at = |offset: Option<Offset>| offset.map_or(-1, |offset| offset.get());
         LogOffsets {
-            log_start: at(marks.log_start),
-            last_stable: at(marks.last_stable),
-            high_watermark: at(marks.high_watermark),
+            log_start: at(offsets.log_start),
+            last_stable: at(offsets.last_stable),
+            high_watermark: at(offsets.high_watermark),
         }
     }
 }

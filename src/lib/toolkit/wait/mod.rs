@@ -78,13 +78,15 @@ pub async fn poll(
 }
 
 fn is_transient(error: &ClientError) -> bool {
-    use ClientError::{OffsetOutOfRange, Remade, Truncated, UnknownPartition, UnknownTopic};
+    use ClientError::{
+        OffsetOutOfRange, TopicRecreated, Truncated, UnknownPartition, UnknownTopic,
+    };
     error.is_retriable()
         || matches!(
             error,
             UnknownTopic { .. }
                 | UnknownPartition { .. }
-                | Remade { .. }
+                | TopicRecreated { .. }
                 | OffsetOutOfRange { .. }
                 | Truncated { .. }
         )

@@ -38,7 +38,7 @@ message! {
 }
 
 /// `frame` contains the response.
-pub const ANSWERED: i8 = 0;
+pub const RESPONDED: i8 = 0;
 /// The receiver is not the controller, or lost that role during the request. `leader` is the likely
 /// controller.
 pub const NOT_CONTROLLER: i8 = 1;

@@ -54,7 +54,7 @@ impl<'a> BatchView<'a> {
     ///
     /// Decompressed output is limited to `bytes_max`, and to
     /// [`limits::UNCOMPRESSED_BYTES_MAX`](crate::types::limits::UNCOMPRESSED_BYTES_MAX).
-    pub fn unpack(&self, bytes_max: usize) -> Result<DecompressedBatch<'a>, RecordError> {
+    pub fn decompress(&self, bytes_max: usize) -> Result<DecompressedBatch<'a>, RecordError> {
         let bytes = match self.header.attributes.compression()? {
             Compression::None => Cow::Borrowed(self.payload()),
             codec @ (Compression::Gzip

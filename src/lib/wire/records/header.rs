@@ -228,7 +228,7 @@ pub(super) fn crc_of(batch: &[u8]) -> u32 {
 /// matches.
 pub struct BatchEndFinder {
     /// The length field: the declared number of bytes after the first [`PREFIX_LEN`].
-    pub said_len: u32,
+    pub declared_len: u32,
     stored_crc: u32,
     digest: crc_fast::Digest,
 }
@@ -240,7 +240,11 @@ impl BatchEndFinder {
         let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
         digest.update(bytes.get(ATTRIBUTES_AT..HEADER_LEN)?);
         let number = |at| field(bytes, at).ok().map(u32::from_be_bytes);
-        Some(BatchEndFinder { said_len: number(LENGTH_AT)?, stored_crc: number(CRC_AT)?, digest })
+        Some(BatchEndFinder {
+            declared_len: number(LENGTH_AT)?,
+            stored_crc: number(CRC_AT)?,
+            digest,
+        })
     }
 
     /// Hashes the next bytes of the batch.

@@ -43,7 +43,7 @@ pub use header::{
     TimestampType,
 };
 pub use legacy::is_old_message;
-pub use record::{Header, Headers, Record, RecordIter, ends_amid_field};
+pub use record::{Header, Headers, Record, RecordIter, ends_inside_field};
 pub use skim::Skimmed;
 
 /// An error from parsing a batch or a record.

@@ -119,12 +119,12 @@ impl<'a> Iterator for RecordIter<'a> {
 
 /// Returns whether `bytes`, a prefix of a batch's uncompressed records, ends inside a key, value or
 /// header.
-pub fn ends_amid_field(bytes: &[u8], records_count: i32) -> bool {
+pub fn ends_inside_field(bytes: &[u8], records_count: i32) -> bool {
     let mut cursor = Cursor { bytes };
     for _ in 0..records_count {
         let before = cursor.clone();
         if cursor.record().is_none() {
-            return before.ends_amid_field() == Some(true);
+            return before.ends_inside_field() == Some(true);
         }
     }
     false
@@ -169,7 +169,7 @@ impl<'a> Cursor<'a> {
 
     /// For an incomplete record, returns whether a field extends past the end of the input but
     /// stays within the record's length.
-    fn ends_amid_field(mut self) -> Option<bool> {
+    fn ends_inside_field(mut self) -> Option<bool> {
         let length = usize::try_from(self.varint()?).ok()?;
         let missing_len = length.checked_sub(self.bytes.len())?;
         self.take(1)?;

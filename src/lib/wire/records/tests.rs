@@ -29,7 +29,7 @@ fn build(compression: Compression, records: &[Owned]) -> Vec<u8> {
 fn read(batch: &[u8]) -> Vec<Owned> {
     let view = BatchView::first(batch).expect("a batch");
     view.check_crc().expect("its checksum");
-    let decompressed = view.unpack(1 << 24).expect("its records");
+    let decompressed = view.decompress(1 << 24).expect("its records");
     let owned = |record: Record<'_>| {
         let headers = record
             .headers
@@ -77,7 +77,7 @@ proptest! {
         batch[at] = byte;
         // Skip the checksum, so that the codecs and the record decoder see the corrupt bytes.
         for view in split_batches(&batch).flatten() {
-            if let Ok(unpacked) = view.unpack(1 << 20) {
+            if let Ok(unpacked) = view.decompress(1 << 20) {
                 for record in unpacked.records().flatten() {
                     record.headers.for_each(drop);
                 }
@@ -96,7 +96,7 @@ fn check(change: impl FnOnce(&mut Vec<u8>), expected: Result<usize, RecordError>
     change(&mut batch);
     let read = || {
         let view = BatchView::first(&batch)?;
-        let decompressed = view.unpack(usize::MAX)?;
+        let decompressed = view.decompress(usize::MAX)?;
         let mut count = 0;
         for record in decompressed.records() {
             record?;
@@ -169,7 +169,7 @@ fn checksum_excludes_base_offset_and_leader_epoch() {
     BatchMut::new(&mut batch).expect("a batch").recompute_crc();
     let view = BatchView::first(&batch).expect("a batch");
     view.check_crc().expect("a new checksum");
-    let decompressed = view.unpack(1000).expect("lz4");
+    let decompressed = view.decompress(1000).expect("lz4");
     assert_eq!(
         decompressed
             .records()
@@ -284,7 +284,7 @@ fn markers_read_as_kafka_writes_them() {
     assert!(header.attributes.is_control());
     assert!(header.attributes.is_transactional());
     assert_eq!((header.producer_id, header.producer_epoch, header.base_sequence), (9, 2, -1));
-    let decompressed = view.unpack(100).expect("not packed");
+    let decompressed = view.decompress(100).expect("not packed");
     let record = decompressed.records().next().expect("one").expect("a record");
     assert_eq!(record.key.and_then(ControlType::from_key), Some(ControlType::Commit));
     assert_eq!(record.value.and_then(ControlType::coordinator_epoch), Some(4));
@@ -307,7 +307,7 @@ fn finish_like_preserves_the_offset_range() {
         (view.header().base_offset, view.header().last_offset(), view.header().records_count),
         (40, 42, 1)
     );
-    let decompressed = view.unpack(0).expect("not packed");
+    let decompressed = view.decompress(0).expect("not packed");
     let offsets: Vec<i64> = decompressed
         .records()
         .map(|record| decompressed.offset_of(&record.expect("a record")))

@@ -14,9 +14,11 @@ use crate::support::{TEST_TIMEOUT, transmit};
 
 /// The connection classes, by their code in the handshake.
 const CLASSES: [PeerConnectionClass; 8] = {
-    use PeerConnectionClass::{Beat, Control, Fetch, Forward, Markers, Ping, Raft, Transactions};
+    use PeerConnectionClass::{
+        Control, Fetch, Forward, Heartbeat, Markers, Ping, Raft, Transactions,
+    };
 
-    [Raft, Beat, Control, Forward, Fetch, Ping, Markers, Transactions]
+    [Raft, Heartbeat, Control, Forward, Fetch, Ping, Markers, Transactions]
 };
 /// The positions of two fields in the first message of the handshake.
 const HELLO_FROM_AT: usize = 7;

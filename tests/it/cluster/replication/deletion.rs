@@ -43,7 +43,7 @@ async fn delete_records_applies_to_every_replica() {
             .with_log(|log| log.start().get());
         assert_eq!(start, Some(2), "node {number}");
         let checkpoint = std::fs::read_to_string(
-            nodes.server(number).node().folder.path().join("log-start-offset-checkpoint"),
+            nodes.server(number).node().data_dir.path().join("log-start-offset-checkpoint"),
         );
         assert!(
             checkpoint.is_ok_and(|checkpoint| checkpoint.contains("copied 0 2")),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Buf as _, Bytes};
 use klog::controller::{ClusterImage, Partition, Record};
-use klog::os::FolderDisk;
+use klog::os::DirDisk;
 use klog::raft::{Output, Quorum, QuorumConfig};
 use klog::types::{BrokerId, PartitionIndex, ProducerId, TopicId, TopicName};
 
@@ -23,8 +23,7 @@ fn append_entry(cluster: &ServeCluster, decide: impl FnOnce(&ClusterImage) -> Ve
         seed: 1,
     };
     let mut quorum =
-        Quorum::open(FolderDisk::open(&cluster.data(1).join("klog-quorum")).unwrap(), config)
-            .unwrap();
+        Quorum::open(DirDisk::open(&cluster.data(1).join("klog-quorum")).unwrap(), config).unwrap();
     let mut outputs = Vec::new();
     quorum.drain(&mut outputs).unwrap();
     let mut image = ClusterImage::default();

@@ -168,11 +168,11 @@ impl FailoverBench {
         }
 
         let state = Cluster::peek(&home)?;
-        if state.living().len() < REPLICAS {
+        if state.live_ids().len() < REPLICAS {
             let message = format!(
                 "cluster '{}' has {} running nodes, but {REPLICAS} are needed",
                 state.name,
-                state.living().len()
+                state.live_ids().len()
             );
             return Err(Failure::failed("too_few_nodes", message)
                 .hint(

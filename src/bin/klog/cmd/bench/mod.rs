@@ -525,8 +525,8 @@ fn for_each_value(event: Event, mut f: impl FnMut(&[u8]) -> ControlFlow<()>) -> 
             Ok(())
         }
         Event::Failed { error, .. } => Err(error.into()),
-        Event::Remade(tps) => match tps.into_iter().next() {
-            Some(tp) => Err(ClientError::Remade { tp }.into()),
+        Event::TopicRecreated(tps) => match tps.into_iter().next() {
+            Some(tp) => Err(ClientError::TopicRecreated { tp }.into()),
             None => Ok(()),
         },
         // These occur only in a group.

@@ -94,7 +94,7 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
         }
 
         let corrupted = inspect::corrupt(partition, i64::try_from(from).unwrap_or(i64::MAX))
-            .with_context(|| partition.folder.display().to_string())?;
+            .with_context(|| partition.dir.display().to_string())?;
         let Some(inspect::Corrupted { file, position, offset, .. }) = corrupted else { continue };
         if let Some((tp, at)) = TopicPartition::parse(name).zip(Offset::new(offset)) {
             // A node that does not respond finds the damage at its next start or scrub.

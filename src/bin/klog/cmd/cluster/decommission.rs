@@ -145,7 +145,7 @@ async fn remove_node(
     let label = "reassigning partitions and removing the node";
     let removed = interruptible_by(&mut ends, out, label, removal).await;
     if let Err(error) = removed {
-        let cancelling = cluster.call_off(id, &progress);
+        let cancelling = cluster.cancel_reassignments(id, &progress);
         let cancelled =
             interruptible_by(&mut ends, out, "cancelling reassignments", cancelling).await;
         if cancelled.is_err() {

@@ -59,7 +59,7 @@ fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn summarize(state: &ClusterState) -> String {
     let all = state.nodes.len();
-    let living = state.living().len();
+    let living = state.live_ids().len();
     match living {
         0 => "stopped".to_owned(),
         _ if living == all => "running".to_owned(),

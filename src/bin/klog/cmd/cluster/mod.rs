@@ -206,7 +206,7 @@ fn resolve_home(name: Option<&str>, ctx: &Context) -> Result<Home, Failure> {
     }
 
     let home = selected?;
-    check_exported_brokers(name, ctx, &home, |other| !other.living().is_empty())?;
+    check_exported_brokers(name, ctx, &home, |other| !other.live_ids().is_empty())?;
     Ok(home)
 }
 
@@ -247,7 +247,7 @@ fn check_exported_brokers(
             "a temporary cluster".to_owned(),
             format!(
                 "select one with --name {} or --name {}",
-                other.folder().display(),
+                other.dir().display(),
                 selected.name()
             ),
         )

@@ -127,7 +127,7 @@ fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<
             if hang {
                 continue;
             }
-            match cluster.let_clients_go(id).await {
+            match cluster.disconnect_clients(id).await {
                 Ok(true) => (),
                 Ok(false) => out.info(format!(
                     "no other node took over from node {id}: its clients stay connected and wait"
@@ -233,7 +233,8 @@ async fn stop_all(
     report: &mut Report<ProcessRow>,
     out: Output,
 ) -> Result<(), ClusterError> {
-    let is_alive = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.state().lives());
+    let is_alive =
+        |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.state().is_alive());
     let idle: Vec<BrokerId> = ids.iter().copied().filter(|id| !is_alive(id)).collect();
     let stopped_nodes = cluster.stop(ids).await?;
     for stopped in stopped_nodes {
@@ -310,11 +311,11 @@ pub async fn check_leaders(state: &ClusterState, started: &[BrokerId], out: Outp
         return;
     }
     let Some(partitions) = Status::of(state).await.partitions else { return };
-    if partitions.heirless_count > 0 {
+    if partitions.no_eligible_leader_count > 0 {
         out.warn(format!(
             "no replica is known to have all records of {} (see 'klog topic describe --health \
              offline'); run 'klog cluster elect --unclean' to continue with the remaining records",
-            count_of(partitions.heirless_count as u64, "partition")
+            count_of(partitions.no_eligible_leader_count as u64, "partition")
         ));
     } else if partitions.all_count > 0
         && state.nodes.iter().all(|node| started.contains(&node.id()))

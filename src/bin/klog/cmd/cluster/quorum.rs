@@ -181,7 +181,7 @@ fn change_voters(
 
 /// A local cluster builds `--peers` from its state file.
 async fn save_voters(home: &Home, voters: &[i32]) -> Result<(), ClusterError> {
-    let _lock = home.turn().await?;
+    let _lock = home.lock().await?;
     let Some(mut state) = home.read()? else { return Ok(()) };
     for node in &mut state.nodes {
         node.voter = voters.contains(&node.id().get());

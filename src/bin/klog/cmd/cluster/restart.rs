@@ -125,7 +125,7 @@ async fn restart_batch(
         Err(error) => {
             // Try to bring the stopped nodes back. The original error is reported, so a second
             // failure is ignored.
-            let back = cluster.bring_back(&were_alive, program);
+            let back = cluster.start_stopped(&were_alive, program);
             interruptible_by(signals, out, "starting the stopped nodes again", back)
                 .await
                 .unwrap_or_default();
@@ -152,9 +152,9 @@ fn rolling_batches(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<Bro
     let is_needed =
         |id: &BrokerId| ids.contains(id) || state.node(*id).is_ok_and(|node| node.voter);
     if ids.len() > 1
-        && let Some(id) = state.apart().into_iter().find(is_needed)
+        && let Some(id) = state.isolated_ids().into_iter().find(is_needed)
     {
-        return Err(Failure::from(ClusterError::CutOff { id }));
+        return Err(Failure::from(ClusterError::Isolated { id }));
     }
 
     let is_running =

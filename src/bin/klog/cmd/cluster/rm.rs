@@ -92,7 +92,7 @@ fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
             note_if_kept(data, out);
         }
     }
-    note_if_kept(home.folder(), out);
+    note_if_kept(home.dir(), out);
     Ok(())
 }
 

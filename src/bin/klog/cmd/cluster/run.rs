@@ -190,7 +190,7 @@ async fn run_command(
     // Release the cluster's lock, so that the command can change it.
     drop(up);
     services::warn_if_open(&state, out);
-    out.debug(format!("{} in {}", state.brokers(), plan.home.folder().display()));
+    out.debug(format!("{} in {}", state.brokers(), plan.home.dir().display()));
 
     let died = |died: &Died| {
         out.warn(format!(
@@ -247,14 +247,14 @@ fn parse_topic(text: &str) -> Result<Topic, Failure> {
 
 /// Formats a node's exit status as a suffix for a message.
 pub fn exit_status_suffix(died: &Died) -> String {
-    died.how.as_ref().map(|how| format!(" ({how})")).unwrap_or_default()
+    died.exit_status.as_ref().map(|exit_status| format!(" ({exit_status})")).unwrap_or_default()
 }
 
 /// Formats a node's last log lines as a suffix for a message.
 pub fn log_tail_suffix(died: &Died) -> String {
-    if died.last_words.is_empty() {
+    if died.log_tail.is_empty() {
         String::new()
     } else {
-        format!("; last log lines:\n{}", died.last_words)
+        format!("; last log lines:\n{}", died.log_tail)
     }
 }

@@ -85,7 +85,7 @@ impl NodeRow<'_> {
             internal_address: node.node.internal_address(),
             state: node.state.to_string(),
             state_with_faults: state_of(node),
-            answers: node.answers,
+            answers: node.has_responded,
             role: node.role.map(|role| role.to_string()),
             leader_of: node.leader_of,
             in_sync,
@@ -264,7 +264,7 @@ pub fn state_of(node: &NodeStatus) -> String {
     if let Some(ms) = node.delay_ms {
         faults.push(format!("{ms} ms away"));
     }
-    if node.answers == Some(false) {
+    if node.has_responded == Some(false) {
         faults.push("no answer".to_owned());
     }
     if !faults.is_empty() {

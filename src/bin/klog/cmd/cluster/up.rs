@@ -203,7 +203,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             result => result?,
         }
 
-        if has_lost_state && matches!(up.came, StartOutcome::Started { .. }) {
+        if has_lost_state && matches!(up.outcome, StartOutcome::Started { .. }) {
             out.warn(format!(
                 "the cluster had no state file: {}",
                 crate::error::cluster::CONFIGS_LOST
@@ -214,7 +214,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
             warn_dropped_configs(saved_state, &plan, out);
         }
 
-        check_started(&up.came, &state, &plan, out).await;
+        check_started(&up.outcome, &state, &plan, out).await;
 
         // Release the cluster's lock, so that `klog cluster kill` and others can change it.
         drop(up);
@@ -259,7 +259,7 @@ async fn start_nodes(
     let mut up = match started {
         Ok(up) => up,
         // A file replaces the saved configs.
-        Err(error) if plan.anew => return Err(error),
+        Err(error) if plan.replaces_configs => return Err(error),
         Err(error) => return Err(with_unset_hint(error, &plan.home, retry_command)),
     };
 
@@ -332,7 +332,7 @@ fn plan(
         port_default: PortChoice::From(9092),
         data: args.data.clone().or(description.data),
         settings: args.definition.broker_configs(description.settings)?,
-        anew: args.definition.has_file(),
+        replaces_configs: args.definition.has_file(),
         unset,
         topics: description.topics,
         owner: None,
@@ -395,7 +395,7 @@ fn warn_dropped_configs(saved_state: &ClusterState, plan: &Plan, out: Output) {
                 .map(|key| format!("{key} of node {}", node.id())),
         );
     }
-    if plan.anew && !dropped.is_empty() {
+    if plan.replaces_configs && !dropped.is_empty() {
         out.warn(format!("removed saved configs that are not in the file: {}", dropped.join(", ")));
     }
 }
@@ -494,7 +494,7 @@ fn print_started(
         ));
     }
 
-    let started = match &up.came {
+    let started = match &up.outcome {
         StartOutcome::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
         StartOutcome::Already { .. } => Vec::new(),
     };
@@ -516,10 +516,10 @@ fn print_started(
 
 /// Says which nodes were started, or restarted, and warns about those that are paused.
 fn describe_outcome(up: &Up, elapsed: Duration, out: Output) {
-    let Up { cluster, came, outdated } = up;
+    let Up { cluster, outcome, outdated } = up;
     let state = cluster.state();
     let name = &state.name;
-    match came {
+    match outcome {
         StartOutcome::Started { ids, readiness } => {
             let acknowledged = match readiness {
                 Readiness::TakesRecords => {
@@ -560,8 +560,11 @@ fn describe_outcome(up: &Up, elapsed: Duration, out: Output) {
 /// Warns about nodes whose process is running but does not respond.
 async fn warn_unresponsive(state: &ClusterState, out: Output) {
     let status = Status::of(state).await;
-    for id in
-        status.nodes.iter().filter(|node| node.answers == Some(false)).map(|node| node.node.id())
+    for id in status
+        .nodes
+        .iter()
+        .filter(|node| node.has_responded == Some(false))
+        .map(|node| node.node.id())
     {
         out.warn(format!("node {id} is running but not responding; see 'klog cluster logs {id}'"));
     }

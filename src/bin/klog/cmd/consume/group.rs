@@ -91,11 +91,11 @@ impl Reader<'_> {
         let (recreated, tps): (Vec<_>, Vec<_>) = partitions
             .iter()
             .cloned()
-            .partition(|tp| plan.has_end() && plan.is_remade(&cluster, &tp.topic));
+            .partition(|tp| plan.has_end() && plan.is_recreated(&cluster, &tp.topic));
         for tp in &recreated {
             self.consumer.pause(tp);
             if !plan.is_finished(tp) {
-                self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+                self.fail(tp, ClientError::TopicRecreated { tp: tp.clone() }, plan)?;
             }
         }
 
@@ -109,7 +109,7 @@ impl Reader<'_> {
         self.find_out_of_range(&committed, plan).await?;
         self.report_recreated(
             tps.iter()
-                .filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)),
+                .filter(|tp| !committed.contains_key(tp) && plan.is_recreated(&cluster, &tp.topic)),
         );
         for tp in &tps {
             if let Some(id) = self.consumer.topic_id(tp) {
@@ -131,7 +131,7 @@ impl Reader<'_> {
                     self.printer.resume(tp);
                     Position::resumed(committed.offset, committed.epoch)
                 }
-                None if plan.is_remade(&cluster, &tp.topic) => Position::Earliest,
+                None if plan.is_recreated(&cluster, &tp.topic) => Position::Earliest,
                 None => plan.position(tp),
             };
 
@@ -222,8 +222,8 @@ impl Reader<'_> {
         for (topic, tp) in by_topic {
             if !cluster.topics.contains_key(&topic) {
                 self.fail(&tp, ClientError::UnknownTopic { topic }, plan)?;
-            } else if plan.is_remade(&cluster, &topic) {
-                self.fail(&tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+            } else if plan.is_recreated(&cluster, &topic) {
+                self.fail(&tp, ClientError::TopicRecreated { tp: tp.clone() }, plan)?;
             }
         }
         Ok(())

@@ -224,9 +224,9 @@ impl Reader<'_> {
             }
             if let Some(tp) = ranges
                 .keys()
-                .find(|tp| plan.is_remade(&self.consumer.client().cluster(), &tp.topic))
+                .find(|tp| plan.is_recreated(&self.consumer.client().cluster(), &tp.topic))
             {
-                return Err(ClientError::Remade { tp: tp.clone() }.into());
+                return Err(ClientError::TopicRecreated { tp: tp.clone() }.into());
             }
 
             let mut reader = RangeReader::start(&mut self.consumer, ranges.clone()).await?;

@@ -101,7 +101,7 @@ impl OwnedRecord {
             key,
             value,
             headers,
-            marks: self.origin.log_offsets,
+            offsets: self.origin.log_offsets,
             index: 0,
         }
     }

@@ -349,7 +349,7 @@ impl Plan {
 
     /// Returns whether the topic was recreated since the plan was made, or since it was first
     /// assigned.
-    pub fn is_remade(&self, cluster: &Cluster, topic: &TopicName) -> bool {
+    pub fn is_recreated(&self, cluster: &Cluster, topic: &TopicName) -> bool {
         cluster.is_recreated(
             topic,
             self.metadata.topic_id(topic).or_else(|| self.assigned_topic_ids.get(topic).copied()),

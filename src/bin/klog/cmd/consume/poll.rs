@@ -164,7 +164,10 @@ impl Reader<'_> {
             }
             // Time spent fetching the committed offsets does not count towards `--timeout`.
             Event::Assigned(partitions) => !partitions.is_empty(),
-            Event::Revoked(_) | Event::Lost(_) | Event::Remade(_) | Event::Failed { .. } => false,
+            Event::Revoked(_)
+            | Event::Lost(_)
+            | Event::TopicRecreated(_)
+            | Event::Failed { .. } => false,
         }
     }
 
@@ -259,7 +262,7 @@ impl Reader<'_> {
             Event::Assigned(partitions) => self.on_assigned(&partitions, options, plan).await?,
             Event::Revoked(partitions) => self.on_revoked(partitions, plan).await?,
             Event::Lost(partitions) => self.on_lost(&partitions, plan),
-            Event::Remade(partitions) => self.on_recreated(&partitions, plan)?,
+            Event::TopicRecreated(partitions) => self.on_recreated(&partitions, plan)?,
             Event::Failed { tp, error } => self.fail(&tp, error, plan)?,
         }
         Ok(false)
@@ -409,7 +412,7 @@ impl Reader<'_> {
                 self.owned.remove(tp);
                 self.consumer.pause(tp);
                 if plan.open().contains(tp) {
-                    self.fail(tp, ClientError::Remade { tp: tp.clone() }, plan)?;
+                    self.fail(tp, ClientError::TopicRecreated { tp: tp.clone() }, plan)?;
                 }
             }
         }

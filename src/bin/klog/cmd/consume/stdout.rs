@@ -30,7 +30,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use klog::os::{is_unsupported, sync_folder, sys};
+use klog::os::{is_unsupported, sync_dir, sys};
 use klog::types::{CollectMap as _, Offset, TopicPartition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
@@ -406,7 +406,7 @@ impl TrackedStdout {
                 if let Some(directory) = sys::path_of(&self.file).as_deref().and_then(Path::parent)
                 {
                     // The directory may be unreadable.
-                    let _ = sync_folder(directory);
+                    let _ = sync_dir(directory);
                 }
                 self.file.sync_data()
             }

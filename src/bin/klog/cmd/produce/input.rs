@@ -159,7 +159,7 @@ fn read_source(
     loop {
         let sink = &mut *feeder.sink;
         sink.wait_for_reader(source.shutdown());
-        let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
+        let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.send_now()) {
             Ok(filled) => filled,
             Err(error) => {
                 return Ok(Some(anyhow::Error::from(error).context("cannot read the input")));

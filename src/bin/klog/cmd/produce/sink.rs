@@ -400,7 +400,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Sends the buffered records because the input has paused, unless `linger.ms` is set.
-    pub fn nudge(&self) {
+    pub fn send_now(&self) {
         if self.session.client.config().producer.linger.is_none() {
             self.producer.send_now();
         }
@@ -449,7 +449,7 @@ impl<'a> Sink<'a> {
             .checked_duration_since(Instant::now())
             .filter(|remaining| *remaining >= Duration::from_millis(1))
         {
-            self.nudge();
+            self.send_now();
             let wait_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX).min(1000);
             if shutdown.wait_for(None, Some(wait_ms))? == Ready::Shutdown {
                 return Ok(true);

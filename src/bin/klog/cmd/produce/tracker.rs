@@ -317,7 +317,7 @@ impl State {
                 key: None,
                 value: None,
                 headers: &[],
-                marks: LogOffsets::default(),
+                offsets: LogOffsets::default(),
                 index: number.saturating_sub(1),
             };
             format.write(&mut self.line, &view);

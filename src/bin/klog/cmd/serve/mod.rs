@@ -285,7 +285,7 @@ async fn start(config: ServerConfig) -> Result<Server, StartError> {
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
         let started = Server::start(config.clone()).await;
-        let is_in_use = matches!(started, Err(StartError::Listen { .. } | StartError::Folder(_)));
+        let is_in_use = matches!(started, Err(StartError::Listen { .. } | StartError::DataDir(_)));
         if !is_in_use || !Server::needs_restart(&config.data) || Instant::now() >= deadline {
             return started;
         }

@@ -112,7 +112,7 @@ async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Fa
         NodeAction::Kill => cluster.kill(id)?,
         NodeAction::Pause => {
             cluster.pause(id)?;
-            match cluster.let_clients_go(id).await {
+            match cluster.disconnect_clients(id).await {
                 Ok(_) => {}
                 // Only Linux can disconnect the clients. The node is paused anyway.
                 Err(ClusterError::Io { source, .. })

@@ -409,7 +409,7 @@ fn abort(copier: Copier<'_>, error: ToolError, params: CopyParams<'_>, out: Outp
     let stored_count = copier.stored();
     copier.abort();
 
-    if let Some(ClientError::Remade { .. }) = error.client_error() {
+    if let Some(ClientError::TopicRecreated { .. }) = error.client_error() {
         return error.hint(format!(
             "to copy the recreated topic, first run 'klog topic delete {to}'; {APPEND_HINT}"
         ));

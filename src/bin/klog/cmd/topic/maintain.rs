@@ -130,7 +130,7 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
 
     let replicas = session.block_on(maintain_logs(&home, &topic, action)).map_err(|error| {
         let is_down =
-            matches!(error, ClusterError::WrongState { .. } | ClusterError::CutOff { .. });
+            matches!(error, ClusterError::WrongState { .. } | ClusterError::Isolated { .. });
         let context = format!(
             "cannot {verb} topic '{name}'{}",
             if is_down { " while a replica is down" } else { "" }

@@ -6,7 +6,7 @@
 //! A request is retried if the controller changes, although the old controller may have applied it.
 //! Each request therefore has a random id, by which the new controller recognizes the topics that
 //! it created. Other retries succeed if the requested state already exists, such as a topic that is
-//! already deleted; see [`Context::is_sent_again`].
+//! already deleted; see [`Context::is_retry`].
 
 mod authorize;
 
@@ -24,7 +24,7 @@ use crate::client::peer::PeerConnectionClass;
 use crate::host;
 use crate::types::{BrokerId, Uuid, backoff};
 use crate::wire::api::k30002_forward::{
-    ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER,
+    CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER, RESPONDED,
 };
 use crate::wire::api::{self, ApiKey, Request as _};
 use crate::wire::codec::Wire as _;
@@ -97,7 +97,7 @@ async fn send_to_controller(
     loop {
         let cx = Arc::new(Context { sent: Some((request, earlier_count)), ..cx.clone() });
         let role = node.quorum.roles.role();
-        if role.i_lead {
+        if role.is_active_leader {
             let encoded = handle_locally(&cx, frame.clone()).await?;
             if node.quorum.roles.role() == role {
                 return Ok(encoded);
@@ -135,7 +135,7 @@ async fn send_to_controller(
 
 /// Returns the controller's response, once this node has applied the metadata that it reflects.
 async fn finish(cx: &Context, response: &ForwardResponse) -> Result<ResponseBuffer, Close> {
-    if response.outcome != ANSWERED {
+    if response.outcome != RESPONDED {
         return Err(Close);
     }
     let index = u64::try_from(response.index).unwrap_or(0);
@@ -154,7 +154,7 @@ async fn forward_to(cx: &Context, leader: BrokerId, frame: &Bytes) -> Option<For
         frame: frame.clone(),
         client_host: cx.client_host.to_string(),
         user: cx.user.to_string(),
-        trusted: cx.inside,
+        trusted: cx.is_internal,
         request,
         earlier_count,
     };
@@ -183,7 +183,7 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
         leader: node.controller_client.controller_id().map_or(-1, BrokerId::get),
         ..ForwardResponse::default()
     };
-    if !role.i_lead {
+    if !role.is_active_leader {
         return not_controller();
     }
 
@@ -191,11 +191,11 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
         .filter(|(request, _)| *request != Uuid::ZERO);
     let user = if request.user.is_empty() { cx.user.clone() } else { request.user.into() };
     let client_host = request.client_host.into();
-    let inside = request.trusted;
+    let is_internal = request.trusted;
     let cx = Arc::new(Context {
         user,
         client_host,
-        inside,
+        is_internal,
         peer: None,
         via: cx.peer,
         sent,
@@ -211,7 +211,7 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
             let index = i64::try_from(node.metadata.applied()).unwrap_or(i64::MAX);
             let throttle_time_ms = encoded.throttle_ms().cast_signed();
             ForwardResponse {
-                outcome: ANSWERED,
+                outcome: RESPONDED,
                 index,
                 throttle_time_ms,
                 frame: encoded.into_frame(),

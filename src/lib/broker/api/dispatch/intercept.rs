@@ -401,7 +401,7 @@ impl NodeView for Context {
         let image = self.node.image();
         let names = image.topics().map(|topic| topic.name.as_str());
         names
-            .filter(|name| self.has_right(AclOperation::Describe, AclResource::Topic(name)))
+            .filter(|name| self.is_authorized(AclOperation::Describe, AclResource::Topic(name)))
             .map(str::to_owned)
             .collect()
     }
@@ -425,7 +425,7 @@ impl NodeView for Context {
 
 /// Checks the fields of a filter that need no decoding of the request's body.
 fn matches_header(filter: &Filter, cx: &Context, api: ApiKey) -> bool {
-    let is_exempt = cx.inside || *cx.client_id == *LAUNCHER_CLIENT_ID;
+    let is_exempt = cx.is_internal || *cx.client_id == *LAUNCHER_CLIENT_ID;
     !is_exempt && filter.matches_header(cx.node.id().get(), api, &cx.client_id)
 }
 

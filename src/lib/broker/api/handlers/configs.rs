@@ -84,10 +84,10 @@ pub fn broker_named(cx: &Context, name: &str) -> Result<Option<BrokerId>, Failur
         return Ok(None);
     }
     match name.parse().ok().and_then(BrokerId::new) {
-        Some(id) if id == cx.asked() => Ok(Some(id)),
+        Some(id) if id == cx.addressed_broker() => Ok(Some(id)),
         Some(id) => invalid_request(format!(
             "Unexpected broker id, expected {} or empty string, but received {id}",
-            cx.asked()
+            cx.addressed_broker()
         )),
         None => invalid_request(format!("Node id must be an integer, but it is: {name}")),
     }
@@ -195,7 +195,9 @@ pub async fn alter(
                     .expect("the controller returns only requested resources");
                 let result = match result {
                     Ok(_) => Ok(()),
-                    Err(rejection) => Err((to_wire::refusal(&rejection), rejection.to_string())),
+                    Err(rejection) => {
+                        Err((to_wire::controller_rejection(&rejection), rejection.to_string()))
+                    }
                 };
                 results.push((resource_type, name, result));
             }

@@ -167,7 +167,7 @@ mod tests {
         before.committed.topic_id = Some(Uuid::from_random([1; 16]));
         let offsets = vec![before, offset];
         let commit = CommitOffsets {
-            whom: member_identity("g", "", None, -1),
+            sender: member_identity("g", "", None, -1),
             knows_missing_groups: true,
             retention_ms: None,
             producer_id: None,

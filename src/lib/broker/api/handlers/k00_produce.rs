@@ -18,7 +18,7 @@ use crate::broker::storage::partition::{Partition, WriteError, Written};
 use crate::broker::storage::partitions::Topic;
 use crate::broker::to_wire;
 use crate::host::Instant;
-use crate::log::{AppendError, InvalidBatch, Log, ValidBatch, ValidateRules, validate_within};
+use crate::log::{AppendError, InvalidBatch, Log, ValidBatch, ValidationConfig, validate_within};
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
@@ -457,7 +457,7 @@ async fn validate_on(
         let config = validation_config(version, &rules);
         let valid = validate_within(&records, &config, cx.node.clock().wall(), work_bytes_max);
         if cx.node.quotas.in_force() {
-            cx.node.quotas.note_time(&cx, began.elapsed());
+            cx.node.quotas.record_time(&cx, began.elapsed());
         }
         valid.transpose()
     };
@@ -663,11 +663,11 @@ fn missing_replica(cx: &Context, topic: &Topic, index: i32) -> NotWritten {
 }
 
 /// Returns a topic's validation config, adjusted for the request version.
-fn validation_config(version: i16, rules: &ValidateRules) -> Cow<'_, ValidateRules> {
+fn validation_config(version: i16, rules: &ValidationConfig) -> Cow<'_, ValidationConfig> {
     if version >= ZSTD_VERSION {
         Cow::Borrowed(rules)
     } else {
-        Cow::Owned(ValidateRules { zstd_allowed: false, ..rules.clone() })
+        Cow::Owned(ValidationConfig { zstd_allowed: false, ..rules.clone() })
     }
 }
 
@@ -680,7 +680,7 @@ fn store(
     (tick, now): (Tick, WallMs),
     coalescer: &mut WriteCoalescer,
 ) -> AppendResult {
-    let is_missed = || partition.misses_before(&batch.header);
+    let is_missed = || partition.lacks_earlier_batch(&batch.header);
     let is_held_back = coalescer.gaps.holds_back(partition_ref, &batch.header, is_missed);
     if is_held_back {
         // NOT_ENOUGH_REPLICAS makes every client retry without looking for another leader.
@@ -697,14 +697,14 @@ fn store(
     let producer_id = batch.header.producer_id;
     if producer_id >= 0
         && Log::is_producer_state_full()
-        && partition.marks(None).is_ok()
+        && partition.offsets(None).is_ok()
         && partition.with_log(|log| log.admits_producer(producer_id)) == Some(false)
     {
         return Err(out_of_memory("to track another idempotent producer"));
     }
 
     let written = if coalescer.has_next {
-        let buffered = partition.gather(&batch, acks, tick, now);
+        let buffered = partition.append_buffered(&batch, acks, tick, now);
         if buffered.is_ok() {
             coalescer.track(partition);
         }
@@ -730,7 +730,7 @@ fn out_of_memory(purpose: &str) -> NotWritten {
 
 fn not_written(error: &WriteError) -> ResponsePartitionResponse {
     let mut result = rejected(to_wire::write(error));
-    if let WriteError::Refused(crate::replica::ReplicaError::NotLeader { leader, epoch }) = error {
+    if let WriteError::Rejected(crate::replica::ReplicaError::NotLeader { leader, epoch }) = error {
         result.current_leader = ResponseCurrentLeader {
             leader_id: leader.map_or(-1, BrokerId::get),
             leader_epoch: epoch.get(),

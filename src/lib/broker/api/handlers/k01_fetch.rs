@@ -96,7 +96,7 @@ fn reader_of(cx: &Context, request: &FetchRequest, at: Tick) -> Reader {
             id,
             broker_epoch: BrokerEpoch::new(request.replica_state.replica_epoch),
             log_start: None,
-            look: ReadPhase::First { at },
+            phase: ReadPhase::First { at },
         }),
         (Some(id), _) => Reader::Claims(id),
     }
@@ -179,7 +179,7 @@ pub fn begin(
     out: &mut ResponseBuffer,
     connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
-    if cx.inside && request.replica_id == REPAIR_REPLICA_ID {
+    if cx.is_internal && request.replica_id == REPAIR_REPLICA_ID {
         let cx = Arc::clone(cx);
         return Ok(Reply::Pending(Box::pin(async move {
             let response = repair::handle(&cx, request).await;
@@ -198,7 +198,7 @@ pub fn begin(
     let max_wait_ms = request.max_wait_ms;
 
     let recorder = match &cx.node.fetch_history {
-        Some(history) if reader == Reader::Consumer && !cx.inside => {
+        Some(history) if reader == Reader::Consumer && !cx.is_internal => {
             Some(history::Recorder::new(history, &request, by_id))
         }
         Some(_) | None => None,
@@ -257,7 +257,8 @@ fn replica_wait_ms_max(cx: &Context) -> i32 {
 /// Returns how long a fetch may be delayed. A client must not receive records long after its SASL
 /// session has expired.
 fn wait_ms(cx: &Context, max_wait_ms: i32) -> u64 {
-    let session_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
+    let session_ms =
+        if cx.is_internal { None } else { cx.node.settings().connections_reauth_ms_max };
     u64::try_from(max_wait_ms).unwrap_or(0).min(session_ms.unwrap_or(u64::MAX))
 }
 
@@ -270,7 +271,7 @@ fn open_context(
 ) -> Result<FetchContext, ErrorCode> {
     if FetchSessions::is_sessionless(request) {
         let partitions = FetchSessions::wanted(request, by_id);
-        return Ok(FetchContext::whole(FetchKind::Sessionless, partitions));
+        return Ok(FetchContext::full(FetchKind::Sessionless, partitions));
     }
 
     let metadata_index = cx.node.metadata.applied();
@@ -291,9 +292,9 @@ fn is_past_the_end(error: &PartitionReadError) -> bool {
     match error {
         PartitionReadError::Read(ReadError::OutOfRange { from, end, .. }) => from > end,
         PartitionReadError::EpochUnknown { .. } => true,
-        PartitionReadError::Read(_) | PartitionReadError::Refused(_) | PartitionReadError::Gone => {
-            false
-        }
+        PartitionReadError::Read(_)
+        | PartitionReadError::Rejected(_)
+        | PartitionReadError::Gone => false,
     }
 }
 
@@ -668,8 +669,10 @@ impl Fetch {
     /// attempt does not count, because a follower that cannot advance its start would then fetch in
     /// a busy loop.
     fn is_behind_start(&self, requested: &RequestPartition, fetched: &FetchResult) -> bool {
-        let waits =
-            matches!(self.reader, Reader::Replica(FetchingFollower { look: ReadPhase::Again, .. }));
+        let waits = matches!(
+            self.reader,
+            Reader::Replica(FetchingFollower { phase: ReadPhase::Again, .. })
+        );
         waits
             && requested.log_start_offset >= 0
             && requested.log_start_offset < fetched.log_start.get()
@@ -740,7 +743,7 @@ impl Fetch {
         let cx = Arc::clone(&self.cx);
         let mut parked = None;
         if let Reader::Replica(follower) = &mut self.reader {
-            follower.look = ReadPhase::Again;
+            follower.phase = ReadPhase::Again;
             parked = Some(cx.node.partitions.replication().parked.park(follower.id, &waiter));
         }
 
@@ -994,7 +997,7 @@ pub(super) fn response_records(
 
 fn failed_partition(version: i16, index: i32, error: &PartitionReadError) -> ResponsePartition {
     let mut result = error_partition(index, to_wire::read(error));
-    if let PartitionReadError::Refused(
+    if let PartitionReadError::Rejected(
         ReplicaError::NotLeader { leader, epoch } | ReplicaError::Fenced { leader, current: epoch },
     ) = error
         && version >= CURRENT_LEADER_VERSION

@@ -234,8 +234,8 @@ fn find(
     visibility: Visibility,
 ) -> Result<LookupResult, PartitionReadError> {
     let offsets = match visibility {
-        Visibility::Client(_) | Visibility::Follower => partition.marks(current_epoch)?,
-        Visibility::Debugger => partition.marks_of_any(current_epoch)?,
+        Visibility::Client(_) | Visibility::Follower => partition.offsets(current_epoch)?,
+        Visibility::Debugger => partition.local_offsets(current_epoch)?,
     };
     let upper = match visibility {
         Visibility::Client(Isolation::Uncommitted) => offsets.high_watermark,
@@ -246,7 +246,7 @@ fn find(
     // A new leader whose high watermark may still be behind must not report a stale end or a
     // missing offset (KIP-207).
     let settled = || match visibility {
-        Visibility::Client(_) => partition.mark_is_settled(),
+        Visibility::Client(_) => partition.check_high_watermark(),
         Visibility::Follower | Visibility::Debugger => Ok(()),
     };
     let timed = |found: Option<TimedOffset>| match found {
@@ -265,12 +265,12 @@ fn find(
             Ok(Some((None, offsets.log_start, epoch.or(Some(offsets.leader_epoch)))))
         }
         OffsetQuery::MaxTimestamp => {
-            timed(partition.look_up(|log, source| log.offset_of_max_time(upper, source))?)
+            timed(partition.with_uncached_log(|log, source| log.offset_of_max_time(upper, source))?)
         }
         OffsetQuery::Tiered => Ok(None),
-        OffsetQuery::Time(at) => {
-            timed(partition.look_up(|log, source| log.offset_for_time(at, upper, source))?)
-        }
+        OffsetQuery::Time(at) => timed(
+            partition.with_uncached_log(|log, source| log.offset_for_time(at, upper, source))?,
+        ),
     }
 }
 

@@ -115,7 +115,10 @@ impl<'a> TopicDescriber<'a> {
     fn all(&self) -> Vec<ResponseTopic> {
         let mut results = Vec::new();
         for topic in self.image.topics() {
-            if self.cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str())) {
+            if self
+                .cx
+                .is_authorized(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
+            {
                 results.push(self.describe(topic));
             }
         }
@@ -207,8 +210,8 @@ async fn dead(cx: &Context, image: &ClusterImage) -> Vec<BrokerId> {
     for id in serving {
         let node = cx.node.clone();
         pings.spawn(async move {
-            let may_live = node.peers.may_live(id).await;
-            if may_live { None } else { Some(id) }
+            let may_be_alive = node.peers.may_be_alive(id).await;
+            if may_be_alive { None } else { Some(id) }
         });
     }
     pings.join_all().await.into_iter().flatten().collect()
@@ -235,7 +238,7 @@ fn requested_topics(version: i16, topics: Option<Vec<RequestTopic>>) -> Requeste
 
 /// Authorizes topic creation, which needs Create on the cluster or on the topic.
 fn may_create(cx: &Context, name: &str) -> Result<(), ErrorCode> {
-    if cx.has_right(AclOperation::Create, AclResource::Cluster) {
+    if cx.is_authorized(AclOperation::Create, AclResource::Cluster) {
         Ok(())
     } else {
         cx.may(AclOperation::Create, AclResource::Topic(name))

@@ -110,7 +110,7 @@ async fn submit_commit(
         )
     };
     let commit = CommitOffsets {
-        whom: member,
+        sender: member,
         knows_missing_groups: version >= MISSING_GROUPS_FROM,
         retention_ms: u64::try_from(request.retention_time_ms).ok(),
         producer_id: None,

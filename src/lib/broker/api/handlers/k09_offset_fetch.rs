@@ -124,8 +124,9 @@ fn fetch_topics(
 ) -> Vec<ResponseGroupTopic> {
     let Some(requested) = requested else {
         let mut topics = all_topics(groups, group, table, version);
-        topics
-            .retain(|topic| cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.name)));
+        topics.retain(|topic| {
+            cx.is_authorized(AclOperation::Describe, AclResource::Topic(&topic.name))
+        });
         return topics;
     };
     let distinct = merged(

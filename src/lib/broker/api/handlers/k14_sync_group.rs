@@ -22,7 +22,7 @@ pub async fn handle(cx: &Context, version: i16, request: SyncGroupRequest) -> Sy
 
     let assignments = request.assignments.into_iter();
     let sync = Sync {
-        whom: member_identity(
+        sender: member_identity(
             &request.group_id,
             &request.member_id,
             request.group_instance_id.as_deref(),

@@ -27,11 +27,11 @@ pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> 
     let matches = |filter: &BTreeSet<String>, word: &str| {
         filter.is_empty() || filter.contains(&word.to_ascii_lowercase())
     };
-    let may_list_all = cx.has_right(AclOperation::Describe, AclResource::Cluster);
+    let may_list_all = cx.is_authorized(AclOperation::Describe, AclResource::Cluster);
     let is_listed = |id: &str, kind: &str, state: &str| {
         matches(&types, kind)
             && matches(&states, state)
-            && (may_list_all || cx.has_right(AclOperation::Describe, AclResource::Group(id)))
+            && (may_list_all || cx.is_authorized(AclOperation::Describe, AclResource::Group(id)))
     };
     let mut groups = Vec::new();
     let read = cx.node.group_service.read_all_groups(|consumer_groups, share_groups| {

@@ -27,7 +27,7 @@ pub async fn handle(
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
     let validate_only = request.validate_only;
-    let may_create_any = cx.has_right(AclOperation::Create, AclResource::Cluster);
+    let may_create_any = cx.is_authorized(AclOperation::Create, AclResource::Cluster);
     let mut authorized = Vec::new();
     let mut denied = Vec::new();
     for (item, requested) in request.topics.into_iter().enumerate() {
@@ -44,7 +44,7 @@ pub async fn handle(
 
     let image = cx.node.image();
     let count = |topic: &NewTopic| if validate_only { 0 } else { added_count(cx, &image, topic) };
-    let Mutations { allowed, refused: throttled, mut charge } =
+    let Mutations { allowed, throttled, mut charge } =
         cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
 
     let mut topics = create(cx, allowed, validate_only, &mut charge).await;
@@ -97,7 +97,9 @@ async fn create(
     let image = cx.node.image();
     let responses = results.into_iter().map(|(name, result)| match result {
         Ok(created) => created_result(cx, &image, name, &created),
-        Err(rejection) => failed(name, to_wire::refusal(&rejection).code(), rejection.to_string()),
+        Err(rejection) => {
+            failed(name, to_wire::controller_rejection(&rejection).code(), rejection.to_string())
+        }
     });
     responses.collect()
 }
@@ -126,7 +128,7 @@ fn created_result(
     name: String,
     created: &Created,
 ) -> ResponseTopic {
-    if !cx.has_right(AclOperation::DescribeConfigs, AclResource::Topic(&name)) {
+    if !cx.is_authorized(AclOperation::DescribeConfigs, AclResource::Topic(&name)) {
         return without_configs(name, created.id);
     }
     ResponseTopic {

@@ -54,13 +54,13 @@ pub async fn handle(
     }
 
     let count = |key: &TopicKey| partitions_count(&image, key);
-    let Mutations { allowed: keys, refused: throttled, mut charge } =
+    let Mutations { allowed: keys, throttled, mut charge } =
         cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
     for key in throttled {
         responses.push(failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned()));
     }
 
-    let command = Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside };
+    let command = Command::DeleteTopics { topics: keys.clone(), by_operator: cx.is_internal };
     match cx.node.controller_client.control(command).await {
         Ok(Reply::Deleted(results)) => {
             let deleted = results.iter().filter(|(_, result)| result.is_ok());
@@ -103,7 +103,7 @@ fn to_response(
         },
         // An earlier attempt of this request may have deleted the topic.
         Err(ControllerError::UnknownTopic { .. } | ControllerError::UnknownTopicId { .. })
-            if cx.is_sent_again() =>
+            if cx.is_retry() =>
         {
             named(key)
         }
@@ -114,7 +114,7 @@ fn to_response(
 /// Authorizes a deletion, and returns the topic's result if it must not reach the controller. The
 /// name of a topic that the client may not describe is not revealed.
 fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), ResponseTopic> {
-    if cx.has_right(AclOperation::Delete, AclResource::Cluster) {
+    if cx.is_authorized(AclOperation::Delete, AclResource::Cluster) {
         return Ok(());
     }
 
@@ -122,7 +122,7 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
         TopicKey::Name(name) => name.as_str(),
         TopicKey::Id(id) => match image.topic_by_id(*id) {
             Some(topic) => topic.name.as_str(),
-            None if cx.is_sent_again() => return Err(named(key.clone())),
+            None if cx.is_retry() => return Err(named(key.clone())),
             // Do not pass it on: the topic may exist by the time the controller decides, and no ACL
             // has been checked for it.
             None => return Err(unknown(key, &ControllerError::UnknownTopicId { id: *id })),
@@ -151,11 +151,11 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
 }
 
 fn unknown(key: &TopicKey, rejection: &ControllerError) -> ResponseTopic {
-    failed(key.clone(), to_wire::refusal(rejection), rejection.to_string())
+    failed(key.clone(), to_wire::controller_rejection(rejection), rejection.to_string())
 }
 
 fn code(version: i16, rejection: &ControllerError) -> ErrorCode {
-    match to_wire::refusal(rejection) {
+    match to_wire::controller_rejection(rejection) {
         ErrorCode::TopicDeletionDisabled if version < DISABLED_FROM => ErrorCode::InvalidRequest,
         code => code,
     }

@@ -15,7 +15,7 @@ use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::log::FolderError;
+use crate::log::DataDirError;
 use crate::os::is_disk_full;
 use crate::types::Offset;
 use crate::wire::api::k21_delete_records::{
@@ -189,7 +189,7 @@ async fn checkpoint(cx: &Context) -> Result<(), ErrorCode> {
         return Ok(());
     }
     match cx.node.partitions.checkpoint_offsets().await {
-        Some(FolderError::Io { source, .. }) if is_disk_full(&source) => Ok(()),
+        Some(DataDirError::Io { source, .. }) if is_disk_full(&source) => Ok(()),
         Some(_) => Err(ErrorCode::KafkaStorageError),
         None => Ok(()),
     }

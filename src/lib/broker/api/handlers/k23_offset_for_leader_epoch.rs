@@ -18,7 +18,7 @@ pub async fn handle(
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let table = cx.node.partitions.table();
-    let is_cluster_member = cx.has_right(AclOperation::ClusterAction, AclResource::Cluster);
+    let is_cluster_member = cx.is_authorized(AclOperation::ClusterAction, AclResource::Cluster);
     let mut response = OffsetForLeaderEpochResponse::default();
     for topic in request.topics {
         let authorized = if is_cluster_member {
@@ -50,7 +50,7 @@ pub async fn handle(
             let current = LeaderEpoch::new(requested.current_leader_epoch);
             let found = match LeaderEpoch::new(requested.leader_epoch) {
                 Some(epoch) => partition.end_of_epoch(current, epoch),
-                None => partition.marks(current).map(|_| None),
+                None => partition.offsets(current).map(|_| None),
             };
             match found {
                 Ok(Some((epoch, end))) => {

@@ -16,7 +16,7 @@ pub async fn handle(
     _version: i16,
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
-    let authorized = if cx.has_right(AclOperation::ClusterAction, AclResource::Cluster) {
+    let authorized = if cx.is_authorized(AclOperation::ClusterAction, AclResource::Cluster) {
         Ok(())
     } else {
         cx.may(AclOperation::Alter, AclResource::Cluster)

@@ -122,7 +122,7 @@ async fn stage(
     })?;
 
     let commit = CommitOffsets {
-        whom: member_identity(
+        sender: member_identity(
             &request.group_id,
             &request.member_id,
             request.group_instance_id.as_deref(),

@@ -210,7 +210,7 @@ fn first_unstable(replica: &Partition) -> Option<Offset> {
 
 fn describe(replica: &Partition) -> Option<ResponsePartition> {
     let index = replica.tp().partition.get();
-    let is_leader = replica.marks(None).is_ok();
+    let is_leader = replica.offsets(None).is_ok();
     replica.with_log(|log| ResponsePartition {
         index,
         is_leader,

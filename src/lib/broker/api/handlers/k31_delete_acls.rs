@@ -44,7 +44,9 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> 
             (Ok(_), Err(failure)) => Err(failure.clone()),
             (Ok(_), Ok(deleted)) => {
                 let removed = deleted.next().unwrap_or(Ok(Vec::new()));
-                removed.map_err(|rejection| (to_wire::refusal(&rejection), rejection.to_string()))
+                removed.map_err(|rejection| {
+                    (to_wire::controller_rejection(&rejection), rejection.to_string())
+                })
             }
         };
         filter_results.push(filter_result(outcome));

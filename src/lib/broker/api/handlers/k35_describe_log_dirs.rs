@@ -34,7 +34,7 @@ pub async fn handle(
 
     let table = cx.node.partitions.table();
     let topics = describe_topics(&table, request.topics.as_deref());
-    let space = os::disk_space(cx.node.folder.path());
+    let space = os::disk_space(cx.node.data_dir.path());
     let (error, total_bytes, usable_bytes) = match (space, cx.node.disk.state()) {
         (Ok(space), DiskState::Good | DiskState::Faltering) => {
             (ErrorCode::None, space.bytes_total, space.bytes_usable)

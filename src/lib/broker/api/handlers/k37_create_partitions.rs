@@ -39,7 +39,7 @@ pub async fn handle(
 
     let validate_only = request.validate_only;
     let count = |topic: &RequestTopic| if validate_only { 0 } else { added_count(&image, topic) };
-    let Mutations { allowed, refused: throttled, mut charge } =
+    let Mutations { allowed, throttled, mut charge } =
         cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
     let added_counts: BTreeMap<String, usize> =
         allowed.iter().map(|topic| (topic.name.clone(), count(topic))).collect_map();
@@ -94,11 +94,13 @@ fn to_response(
         Ok(_) => ResponseResult { name, ..ResponseResult::default() },
         // An earlier attempt of this request may have added the partitions.
         Err(ControllerError::NoIncrease { now, asked: requested, .. })
-            if now == requested && cx.is_sent_again() =>
+            if now == requested && cx.is_retry() =>
         {
             ResponseResult { name, ..ResponseResult::default() }
         }
-        Err(rejection) => failed(name, to_wire::refusal(&rejection), rejection.to_string()),
+        Err(rejection) => {
+            failed(name, to_wire::controller_rejection(&rejection), rejection.to_string())
+        }
     }
 }
 

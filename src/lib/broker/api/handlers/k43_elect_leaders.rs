@@ -90,8 +90,10 @@ fn partition_result(
     let (error_code, error_message) = match elected {
         Ok(_) => (0, None),
         // An earlier attempt of this request may have elected the leader.
-        Err(ControllerError::ElectionNotNeeded) if cx.is_sent_again() => (0, None),
-        Err(rejection) => (to_wire::refusal(&rejection).code(), Some(rejection.to_string())),
+        Err(ControllerError::ElectionNotNeeded) if cx.is_retry() => (0, None),
+        Err(rejection) => {
+            (to_wire::controller_rejection(&rejection).code(), Some(rejection.to_string()))
+        }
     };
     ResponsePartitionResult { partition_id, error_code, error_message }
 }

@@ -78,12 +78,12 @@ fn topic_results(
                     Ok(Reassigned) => {
                         ResponsePartition { partition_index, ..ResponsePartition::default() }
                     }
-                    Err(ControllerError::NoReassignment) if cx.is_sent_again() => {
+                    Err(ControllerError::NoReassignment) if cx.is_retry() => {
                         ResponsePartition { partition_index, ..ResponsePartition::default() }
                     }
                     Err(rejection) => ResponsePartition {
                         partition_index,
-                        error_code: to_wire::refusal(&rejection).code(),
+                        error_code: to_wire::controller_rejection(&rejection).code(),
                         error_message: Some(rejection.to_string()),
                     },
                 }

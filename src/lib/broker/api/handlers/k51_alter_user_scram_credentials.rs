@@ -35,7 +35,7 @@ pub async fn handle(
     });
     let changes: Vec<CredentialChange> = deletions.chain(upsertions).collect();
     let mut users: Vec<String> = changes.iter().map(|change| change.user.clone()).collect();
-    let command = Command::AlterCredentials { changes, is_sent_again: cx.is_sent_again() };
+    let command = Command::AlterCredentials { changes, is_retry: cx.is_retry() };
     let altered = match cx.may(AclOperation::Alter, AclResource::Cluster) {
         Ok(()) => cx
             .node

@@ -22,7 +22,7 @@ pub async fn handle(
 ) -> DescribeQuorumResponse {
     // A denial is not logged. klog's CLI sends this to find a node that can reach the controller,
     // and works without the result.
-    if !cx.has_right(AclOperation::Describe, AclResource::Cluster) {
+    if !cx.is_authorized(AclOperation::Describe, AclResource::Cluster) {
         let code = ErrorCode::ClusterAuthorizationFailed;
         let error_message = Some(NOT_AUTHORIZED.to_owned());
         return DescribeQuorumResponse {
@@ -32,7 +32,7 @@ pub async fn handle(
         };
     }
 
-    let status = cx.node.quorum.status().await.ok().filter(|status| status.i_lead);
+    let status = cx.node.quorum.status().await.ok().filter(|status| status.is_active_leader);
     let topics = request.topics.into_iter().map(|topic| {
         let is_metadata = topic.topic_name == "__cluster_metadata";
         let partitions = topic.partitions.into_iter().map(|partition| {

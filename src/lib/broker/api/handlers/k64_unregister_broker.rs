@@ -35,11 +35,11 @@ pub async fn handle(
 
     match cx.node.controller_client.control(Command::UnregisterBroker { broker }).await {
         Ok(Reply::Broker(Ok(()))) => UnregisterBrokerResponse::default(),
-        Ok(Reply::Broker(Err(ControllerError::NotRegistered { .. }))) if cx.is_sent_again() => {
+        Ok(Reply::Broker(Err(ControllerError::NotRegistered { .. }))) if cx.is_retry() => {
             UnregisterBrokerResponse::default()
         }
         Ok(Reply::Broker(Err(rejection))) => {
-            failed(to_wire::refusal(&rejection), rejection.to_string())
+            failed(to_wire::controller_rejection(&rejection), rejection.to_string())
         }
         Ok(other) => unreachable!("unexpected reply to UnregisterBroker: {other:?}"),
         Err(error) => failed(to_wire::control(&error), error.to_string()),

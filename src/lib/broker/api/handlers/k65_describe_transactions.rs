@@ -56,7 +56,7 @@ async fn describe(
     until: Instant,
 ) -> Result<ResponseTransactionState, ErrorCode> {
     let may_describe =
-        |topic: &str| cx.has_right(AclOperation::Describe, AclResource::Topic(topic));
+        |topic: &str| cx.is_authorized(AclOperation::Describe, AclResource::Topic(topic));
     loop {
         let read = |all: &Transactions| {
             (!all.is_undecided(id))

@@ -34,7 +34,7 @@ pub async fn handle(
         (states.is_empty() || states.contains(txn.state.name()))
             && (producers.is_empty() || producers.contains(&txn.producer.id.get()))
             && (request.duration_filter < 0 || age(txn, now) >= request.duration_filter)
-            && cx.has_right(AclOperation::Describe, AclResource::Transaction(id))
+            && cx.is_authorized(AclOperation::Describe, AclResource::Transaction(id))
     };
 
     let mut transaction_states = Vec::new();

@@ -48,20 +48,23 @@ pub async fn handle(
     let epoch = request.member_epoch;
     let member_id = request.member_id.clone();
     let beat = Box::new(heartbeat(cx, version, request));
-    let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
-        Ok(Ok(reply)) => {
-            if reply.assignment.is_some() {
-                cx.record_assignment(&group, &reply.member.to_string());
+    let (error, message) =
+        match submit!(cx, &group, ConsumerHeartbeat, |ticket| Event::ConsumerHeartbeat(
+            ticket, beat
+        )) {
+            Ok(Ok(reply)) => {
+                if reply.assignment.is_some() {
+                    cx.record_assignment(&group, &reply.member.to_string());
+                }
+                return response(reply, epoch);
             }
-            return response(reply, epoch);
-        }
-        Ok(Err(error)) => {
-            let code = super::heartbeat_error(&cx.node, epoch, to_wire::group(error));
-            super::restored::record_removed_member(cx, &group, &member_id, code);
-            (code, error.to_string())
-        }
-        Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
-    };
+            Ok(Err(error)) => {
+                let code = super::heartbeat_error(&cx.node, epoch, to_wire::group(error));
+                super::restored::record_removed_member(cx, &group, &member_id, code);
+                (code, error.to_string())
+            }
+            Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
+        };
 
     ConsumerGroupHeartbeatResponse {
         error_code: error.code(),

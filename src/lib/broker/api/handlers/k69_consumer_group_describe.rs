@@ -127,7 +127,7 @@ fn known(group_id: String, described: ConsumerGroupDescription) -> ResponseGroup
 }
 
 fn member(member: ConsumerDescription) -> ResponseMember {
-    let metadata = member.says;
+    let metadata = member.metadata;
     ResponseMember {
         member_id: member.id.to_string(),
         instance_id: metadata.instance.as_ref().map(InstanceId::to_string),

@@ -75,7 +75,7 @@ fn requested_topics<'a>(
     // An empty list selects all topics.
     if request.topics.is_empty() {
         let visible = image.topics_from(from).filter(move |topic| {
-            cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
+            cx.is_authorized(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
         });
         return Box::new(visible.map(Ok));
     }

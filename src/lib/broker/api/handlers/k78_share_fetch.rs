@@ -348,7 +348,7 @@ impl Fetch<'_> {
         let node = &self.session.cx.node;
         let now = node.clock().tick();
         let offsets =
-            leader.partition.marks(Some(leader.epoch)).map_err(|error| to_wire::read(&error))?;
+            leader.partition.offsets(Some(leader.epoch)).map_err(|error| to_wire::read(&error))?;
         let outcome = leader.fetch(now, &self.session.config, |share| {
             share.archive(0..offsets.log_start.get());
             attempt.next_lock_expiry =

@@ -48,7 +48,7 @@ pub(super) async fn change_voter(
     match cx.node.controller_client.change_voter(id, role).await {
         // The previous controller may have made the change.
         Err(VoterError::AlreadyVoter(_) | VoterError::NotVoter { .. })
-            if cx.is_sent_again() && has_role(cx, id, role) =>
+            if cx.is_retry() && has_role(cx, id, role) =>
         {
             Ok(())
         }

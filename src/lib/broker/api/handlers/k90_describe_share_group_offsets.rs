@@ -60,7 +60,7 @@ async fn describe(
         };
         let all = by_topic(states.keys().copied()).filter_map(named);
         all.filter(|topic| {
-            cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.topic_name))
+            cx.is_authorized(AclOperation::Describe, AclResource::Topic(&topic.topic_name))
         })
         .collect()
     });

@@ -97,7 +97,7 @@ const OPERATIONS_OMITTED: i32 = i32::MIN;
 fn cluster_operations(cx: &Context, requested: bool) -> i32 {
     if !requested {
         OPERATIONS_OMITTED
-    } else if cx.has_right(AclOperation::Describe, AclResource::Cluster) {
+    } else if cx.is_authorized(AclOperation::Describe, AclResource::Cluster) {
         cx.operations(AclResource::Cluster)
     } else {
         0
@@ -140,7 +140,7 @@ fn merged<T, K: Ord>(
 
 /// Returns the absolute path of the data directory, as reported to clients.
 fn log_dir(cx: &Context) -> String {
-    let dir = cx.node.folder.path();
+    let dir = cx.node.data_dir.path();
     dir.canonicalize().unwrap_or_else(|_| dir.to_owned()).to_string_lossy().into_owned()
 }
 

@@ -105,7 +105,7 @@ impl<'a> SessionRequest<'a> {
         let partition = topic
             .partition(index)
             .ok_or_else(|| node.metadata.missing_replica_error(Some(topic), index))?;
-        let epoch = partition.marks(None).map_err(|error| to_wire::read(&error))?.leader_epoch;
+        let epoch = partition.offsets(None).map_err(|error| to_wire::read(&error))?.leader_epoch;
         Ok(node.share_service.leader(&self.key.group, partition, epoch))
     }
 

@@ -84,7 +84,7 @@ impl CoordinatorLog {
 
     /// Returns whether this node can act as the leader in this epoch right now.
     pub fn is_active(&self) -> bool {
-        self.partition.marks(Some(self.leader_epoch)).is_ok()
+        self.partition.offsets(Some(self.leader_epoch)).is_ok()
     }
 
     /// Returns whether the epoch is still current as far as this node knows. Unlike
@@ -97,7 +97,7 @@ impl CoordinatorLog {
 
     /// Returns whether this node can act as the leader right now, in any epoch.
     pub fn is_leader(&self) -> bool {
-        self.partition.marks(None).is_ok()
+        self.partition.offsets(None).is_ok()
     }
 
     /// Returns whether `image` has this leader epoch. It may not yet, because partitions are
@@ -115,7 +115,7 @@ impl CoordinatorLog {
     /// An earlier leader may have acknowledged records above this node's high watermark, so they
     /// must be loaded. Records that are not committed must not become visible.
     pub async fn wait_until_committed(&self, clock: &SystemClock) -> bool {
-        let Ok(offsets) = self.partition.marks(Some(self.leader_epoch)) else { return false };
+        let Ok(offsets) = self.partition.offsets(Some(self.leader_epoch)) else { return false };
         #[cfg(test)]
         if PlantedBug::UncommittedLogServed.is_planted() {
             return true;
@@ -154,7 +154,7 @@ impl CoordinatorLog {
         let mut count = 0;
         let mut first_skipped = None;
         self.replay_batches(runtime, |batch| {
-            let decompressed = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX)?;
+            let decompressed = batch.decompress(limits::UNCOMPRESSED_BYTES_MAX)?;
             for record in decompressed.records() {
                 let record = record?;
                 let at = decompressed.offset_of(&record);
@@ -189,12 +189,12 @@ impl CoordinatorLog {
     ) -> Option<()> {
         let log_failure = |why: String| {
             runtime.partitions.notices().log_once(&Notice::CoordinatorLoadFailed {
-                folder: runtime.partitions.dir().partition(self.partition.tp()),
+                dir: runtime.partitions.dir().partition(self.partition.tp()),
                 why,
             })
         };
 
-        let mut at = self.partition.marks(None).ok()?.log_start;
+        let mut at = self.partition.offsets(None).ok()?.log_start;
         loop {
             let bytes = match self.partition.read_copy(at, READ_BYTES) {
                 Ok(Some(bytes)) => bytes,
@@ -323,14 +323,14 @@ pub fn encode_batch(
 impl From<&WriteError> for CommitError {
     fn from(error: &WriteError) -> CommitError {
         match error {
-            WriteError::Refused(ReplicaError::TooFewInSync { .. }) => CommitError::NotReplicated,
+            WriteError::Rejected(ReplicaError::TooFewInSync { .. }) => CommitError::NotReplicated,
             WriteError::Append(_) => CommitError::Storage,
-            WriteError::Refused(
+            WriteError::Rejected(
                 ReplicaError::NotLeader { .. }
                 | ReplicaError::Fenced { .. }
                 | ReplicaError::UnknownEpoch { .. }
                 | ReplicaError::StaleReplica { .. }
-                | ReplicaError::MarkBehind { .. },
+                | ReplicaError::HighWatermarkBehind { .. },
             )
             | WriteError::Gone => CommitError::NotLeader,
         }

@@ -57,7 +57,7 @@ impl CoordinatorRuntime {
             .topic(topic)
             .and_then(|topic| topic.partition(index))
             .ok_or(Unavailable::NotCoordinator)?;
-        partition.marks(None).map_err(|_| Unavailable::NotCoordinator)?;
+        partition.offsets(None).map_err(|_| Unavailable::NotCoordinator)?;
         Ok(Arc::clone(partition))
     }
 }
@@ -127,7 +127,7 @@ impl<S: CoordinatorService> Coordinators<S> {
         partition: &Arc<Partition>,
     ) -> Result<Arc<Coordinator<S>>, Unavailable> {
         let index = partition.tp().partition.get();
-        let offsets = partition.marks(None).map_err(|_| Unavailable::NotCoordinator)?;
+        let offsets = partition.offsets(None).map_err(|_| Unavailable::NotCoordinator)?;
         let mut open = self.open();
         if let Some(known) = open.get(&index)
             && known.log.is_for(partition, offsets.leader_epoch)

@@ -200,7 +200,7 @@ impl Coordinator<GroupService> {
         let tickets = state.take_disconnected();
         drop(state);
         if !tickets.is_empty() {
-            self.drive(service, Event::HungUp(tickets));
+            self.drive(service, Event::Disconnected(tickets));
         }
     }
 
@@ -306,7 +306,7 @@ impl Coordinator<GroupService> {
             service.runtime.clock.wall(),
             producer,
         ) else {
-            return Some(Event::Refused(id, AppendFailure::TooLarge));
+            return Some(Event::Rejected(id, AppendFailure::TooLarge));
         };
         log_rebalances(service.runtime.metadata.node_id(), records);
         batch.proof = proof.unwrap_or(batch.proof);
@@ -339,7 +339,7 @@ impl Coordinator<GroupService> {
                 service.runtime.tasks.spawn(self.clone().finish(service.clone(), id, written));
                 None
             }
-            Err(error) => Some(Event::Refused(id, failure(&error))),
+            Err(error) => Some(Event::Rejected(id, failure(&error))),
         }
     }
 
@@ -349,7 +349,7 @@ impl Coordinator<GroupService> {
         let event = if is_committed {
             Event::Committed(id)
         } else {
-            Event::Refused(id, AppendFailure::NotLeader)
+            Event::Rejected(id, AppendFailure::NotLeader)
         };
         self.drive(&service, event);
     }

@@ -145,10 +145,10 @@ pub(super) fn id_conflict(core: &Core, event: &Event) -> Option<Reply> {
             member: join.member.clone(),
             error: GroupError::InconsistentProtocol,
         }))),
-        Event::Beat(_, beat) if is_taken(&beat.group) => {
-            Some(Reply::Beat(Err(GroupError::GroupNotFound)))
+        Event::ConsumerHeartbeat(_, beat) if is_taken(&beat.group) => {
+            Some(Reply::ConsumerHeartbeat(Err(GroupError::GroupNotFound)))
         }
-        Event::Commit(_, commit) if is_taken(&commit.whom.group) => {
+        Event::Commit(_, commit) if is_taken(&commit.sender.group) => {
             Some(Reply::Commit(Err(GroupError::GroupNotFound)))
         }
         _ => None,

@@ -52,7 +52,7 @@ impl ViewCache {
                 authorizer: authorizer.clone(),
                 acls: image.access().acls.clone(),
             };
-            view.rights = service.authorizer.as_ref().map(rights);
+            view.authorization = service.authorizer.as_ref().map(rights);
             for topic in image.topics() {
                 view.add_topic(topic.name.clone(), topic.id, topic.partitions_count());
             }

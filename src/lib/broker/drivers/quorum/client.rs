@@ -84,7 +84,7 @@ impl ControllerClient {
     ) -> Result<HeartbeatReply, ControlError> {
         let role = self.quorum.roles.role();
         match role.leader {
-            _ if role.i_lead => {
+            _ if role.is_active_leader => {
                 self.quorum.controller_session_ms.store(0, Ordering::Relaxed);
                 self.heartbeat_locally(heartbeat).await
             }
@@ -94,7 +94,7 @@ impl ControllerClient {
                     ..ControlRequest::default()
                 };
                 let response =
-                    self.call_controller(leader, PeerConnectionClass::Beat, &request).await?;
+                    self.call_controller(leader, PeerConnectionClass::Heartbeat, &request).await?;
                 match response.outcome {
                     DONE => {
                         self.quorum.controller_session_ms.store(
@@ -128,7 +128,7 @@ impl ControllerClient {
             .await?;
         // The only other reply rejects the whole request because this broker's registration has
         // ended.
-        if let Reply::IsrAnswered(Ok(results)) = reply { Ok(results) } else { Ok(Vec::new()) }
+        if let Reply::PartitionsAltered(Ok(results)) = reply { Ok(results) } else { Ok(Vec::new()) }
     }
 
     /// Returns a new producer id, and requests another block if `ids` is exhausted.
@@ -147,7 +147,7 @@ impl ControllerClient {
 
     /// Returns the epoch of this broker's registration, once it is registered.
     pub fn broker_epoch(&self) -> Option<BrokerEpoch> {
-        self.quorum.life().map(|incarnation| incarnation.epoch)
+        self.quorum.broker_ref().map(|incarnation| incarnation.epoch)
     }
 
     /// Returns the leader of the metadata quorum, if known.
@@ -176,17 +176,19 @@ impl ControllerClient {
     }
 
     /// Whether the voters that may be alive form a majority without this node.
-    pub(super) fn may_be_outvoted(&self, may_live: impl Fn(BrokerId) -> bool) -> bool {
+    pub(super) fn may_be_outvoted(&self, may_be_alive: impl Fn(BrokerId) -> bool) -> bool {
         let voters = self.quorum.roles.members().voters;
-        let others =
-            voters.iter().filter(|id| **id != self.metadata.node_id() && may_live(**id)).count();
+        let others = voters
+            .iter()
+            .filter(|id| **id != self.metadata.node_id() && may_be_alive(**id))
+            .count();
         others > voters.len() / 2
     }
 
     /// Asks a peer whether it knows a controller other than this node. That may be the peer itself.
     pub(super) async fn has_other_controller(&self, peer: BrokerId) -> bool {
         let request = ControlRequest { who_leads: true, ..ControlRequest::default() };
-        let response = self.call_controller(peer, PeerConnectionClass::Beat, &request).await;
+        let response = self.call_controller(peer, PeerConnectionClass::Heartbeat, &request).await;
         response.is_ok_and(|response| {
             BrokerId::new(response.leader).is_some_and(|leader| leader != self.metadata.node_id())
         })
@@ -213,7 +215,7 @@ impl ControllerClient {
             let may_be_removed = request.register.is_some() && leader_seen_at.elapsed() >= election;
             let attempt = async {
                 match role.leader {
-                    _ if role.i_lead => self.decide_locally(command.clone()).await,
+                    _ if role.is_active_leader => self.decide_locally(command.clone()).await,
                     Some(leader) if leader != self.metadata.node_id() => {
                         self.send_to(leader, command, request).await
                     }
@@ -280,7 +282,7 @@ impl ControllerClient {
         request: &ControlRequest,
     ) -> Result<CommandResult, ControlError> {
         let class = if request.register.is_some() {
-            PeerConnectionClass::Beat
+            PeerConnectionClass::Heartbeat
         } else {
             PeerConnectionClass::Control
         };

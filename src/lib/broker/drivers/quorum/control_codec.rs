@@ -46,7 +46,7 @@ pub(super) fn to_request(command: &Command) -> Option<ControlRequest> {
                 AlterPartitions { from: from.broker.get(), epoch: from.epoch.get(), changes };
             Some(ControlRequest { alter: Some(alter), ..empty })
         }
-        Command::MakeFirstUser(changes) => Some(ControlRequest {
+        Command::CreateFirstUser(changes) => Some(ControlRequest {
             first_user: changes.iter().filter_map(credential_to_wire).collect(),
             ..empty
         }),
@@ -84,8 +84,8 @@ fn register_to_wire(registration: &Registration) -> Register {
         broker: registration.broker.get(),
         incarnation: registration.incarnation,
         clean_epoch: match registration.logs {
-            LogCondition::Whole(epoch) => epoch.get(),
-            LogCondition::Unsure | LogCondition::Short(_) => -1,
+            LogCondition::Intact(epoch) => epoch.get(),
+            LogCondition::Unverified | LogCondition::Short(_) => -1,
             LogCondition::Gone => LOGS_GONE,
         },
         advertised: registration.advertised.as_ref().map(address_to_wire),
@@ -103,7 +103,7 @@ fn register_to_wire(registration: &Registration) -> Register {
                 .iter()
                 .map(|(topic, index)| ShortLog { topic: *topic, index: index.get() })
                 .collect(),
-            LogCondition::Whole(_) | LogCondition::Unsure | LogCondition::Gone => Vec::new(),
+            LogCondition::Intact(_) | LogCondition::Unverified | LogCondition::Gone => Vec::new(),
         },
     }
 }
@@ -138,8 +138,8 @@ fn credential_of(
 
 pub(super) fn heartbeat_to_wire(heartbeat: &BrokerHeartbeat) -> Heartbeat {
     Heartbeat {
-        broker: heartbeat.life.broker.get(),
-        epoch: heartbeat.life.epoch.get(),
+        broker: heartbeat.broker_ref.broker.get(),
+        epoch: heartbeat.broker_ref.epoch.get(),
         applied: i64::try_from(heartbeat.applied).unwrap_or(i64::MAX),
         ready: heartbeat.ready,
         leaving: heartbeat.intent == Intent::Leave,
@@ -174,7 +174,7 @@ pub(super) fn parse_request(
             Intent::Serve
         };
         return Some(PeerRequest::Heartbeat(BrokerHeartbeat {
-            life: incarnation,
+            broker_ref: incarnation,
             applied,
             ready: heartbeat.ready,
             intent,
@@ -197,7 +197,7 @@ pub(super) fn parse_request(
     }
 
     if !request.first_user.is_empty() {
-        return Some(PeerRequest::Command(Command::MakeFirstUser(
+        return Some(PeerRequest::Command(Command::CreateFirstUser(
             request.first_user.into_iter().map(credential_of).collect(),
         )));
     }
@@ -225,7 +225,7 @@ fn registration_of(register: Register) -> Option<Registration> {
             LOGS_BARE => LogCondition::Short(Vec::new()),
             _ if !named.is_empty() => LogCondition::Short(named),
             LOGS_GONE => LogCondition::Gone,
-            epoch => BrokerEpoch::new(epoch).map_or(LogCondition::Unsure, LogCondition::Whole),
+            epoch => BrokerEpoch::new(epoch).map_or(LogCondition::Unverified, LogCondition::Intact),
         },
         advertised: address(register.advertised),
         listeners: register
@@ -277,10 +277,10 @@ pub(super) fn to_response(CommandResult { reply, index }: CommandResult) -> Cont
         Reply::Registered(Ok(epoch)) => ControlResponse { epoch: epoch.get(), ..done },
         Reply::Registered(Err(_)) => ControlResponse { outcome: LATER, ..done },
         Reply::ProducerIds { first } => ControlResponse { producer_id: first.get(), ..done },
-        Reply::IsrAnswered(Err(rejection)) => {
-            ControlResponse { error_code: to_wire::refusal(&rejection).code(), ..done }
+        Reply::PartitionsAltered(Err(rejection)) => {
+            ControlResponse { error_code: to_wire::controller_rejection(&rejection).code(), ..done }
         }
-        Reply::IsrAnswered(Ok(results)) => {
+        Reply::PartitionsAltered(Ok(results)) => {
             ControlResponse { altered: results.iter().map(isr_result_to_wire).collect(), ..done }
         }
         Reply::Broker(_)
@@ -299,8 +299,11 @@ pub(super) fn to_response(CommandResult { reply, index }: CommandResult) -> Cont
 }
 
 fn isr_result_to_wire(result: &IsrChangeResult) -> PartitionAnswer {
-    let error_code =
-        result.outcome.as_ref().err().map_or(0, |rejection| to_wire::refusal(rejection).code());
+    let error_code = result
+        .outcome
+        .as_ref()
+        .err()
+        .map_or(0, |rejection| to_wire::controller_rejection(rejection).code());
     PartitionAnswer { topic: result.topic, index: result.index.get(), error_code }
 }
 
@@ -320,7 +323,7 @@ pub(super) fn reply_of(
         // The caller reads the outcome from the image.
         return Some(Reply::Created(Vec::new()));
     }
-    if let Command::MakeFirstUser(_) = command {
+    if let Command::CreateFirstUser(_) = command {
         // The caller reads the outcome from the image.
         return Some(Reply::CredentialsAltered(Vec::new()));
     }
@@ -332,7 +335,7 @@ pub(super) fn reply_of(
         let change = changes.get(&(result.topic, result.index))?;
         Some(isr_result(metadata, from.broker, change, result))
     });
-    Some(Reply::IsrAnswered(match ErrorCode::from(response.error_code) {
+    Some(Reply::PartitionsAltered(match ErrorCode::from(response.error_code) {
         ErrorCode::None => Ok(results.collect()),
         _ => Err(ControllerError::NotRegistered { id: from.broker }),
     }))

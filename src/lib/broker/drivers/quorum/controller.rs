@@ -24,7 +24,7 @@ use crate::controller::{
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::DataFolder;
+use crate::log::DataDir;
 use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
 use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, backoff, limits};
 
@@ -69,7 +69,7 @@ pub struct CommandResult {
 #[derive(Clone, Copy, Debug)]
 pub struct BrokerHeartbeat {
     /// The broker and the epoch of its registration.
-    pub life: BrokerRef,
+    pub broker_ref: BrokerRef,
     /// The last metadata log index that the broker has applied.
     pub applied: u64,
     /// Whether the broker is ready to lead partitions.
@@ -168,7 +168,7 @@ pub struct Controller {
     pub metadata: Metadata,
     pub quorum: QuorumHandle,
     pub peers: Arc<Peers>,
-    pub dir: Arc<DataFolder>,
+    pub dir: Arc<DataDir>,
     pub notices: Arc<Notices>,
     pub watchdog: Arc<Watchdog>,
 }
@@ -179,7 +179,7 @@ impl Controller {
         let mut requests = RequestQueue { early: VecDeque::new(), queue };
         loop {
             let role = self.quorum.roles.role();
-            if role.i_lead {
+            if role.is_active_leader {
                 if let Some(before) = role.before {
                     self.notices.log_incident(&Incident::ControllerFailover {
                         before: before.broker,
@@ -276,7 +276,7 @@ impl Term<'_> {
     /// Serves until the term ends. Returns `None` if the queue is closed.
     async fn serve(mut self, requests: &mut RequestQueue) -> Option<()> {
         let config = self.controller.metadata.config();
-        let mut reachability = self.controller.peers.reach();
+        let mut reachability = self.controller.peers.watch_reachability();
         // Brokers that died before this term must be fenced too.
         reachability.mark_changed();
         let balance_every_ms = config.leader_imbalance_check_s.max(1).saturating_mul(1_000);
@@ -405,8 +405,8 @@ impl Term<'_> {
             || peers.is_dead(broker)
             || peers.incarnation(broker) == Some(incarnation)
         {
-            let life = BrokerRef { broker, epoch: before.epoch };
-            batch.push(PendingCommand::new(Command::FenceBroker(life), Recipient::None));
+            let broker_ref = BrokerRef { broker, epoch: before.epoch };
+            batch.push(PendingCommand::new(Command::FenceBroker(broker_ref), Recipient::None));
         }
     }
 
@@ -416,23 +416,26 @@ impl Term<'_> {
         reply: oneshot::Sender<Result<HeartbeatReply, ControlError>>,
         batch: &mut Vec<PendingCommand>,
     ) {
-        let id = heartbeat.life.broker;
+        let id = heartbeat.broker_ref.broker;
         let image = self.controller.metadata.image();
-        let Some(broker) = image.broker(id).filter(|broker| broker.epoch == heartbeat.life.epoch)
+        let Some(broker) =
+            image.broker(id).filter(|broker| broker.epoch == heartbeat.broker_ref.epoch)
         else {
             let _ = reply.send(Ok(HeartbeatReply::Stale));
             return;
         };
-        self.leases.renew(self.now(), heartbeat.life);
+        self.leases.renew(self.now(), heartbeat.broker_ref);
         let caught_up = u64::try_from(broker.epoch.get())
             .is_ok_and(|registered| heartbeat.applied >= registered);
         let recipient = Recipient::Heartbeat(id, reply);
         if heartbeat.intent == Intent::Leave {
-            batch.push(PendingCommand::new(Command::BeginShutdown(heartbeat.life), recipient));
+            batch
+                .push(PendingCommand::new(Command::BeginShutdown(heartbeat.broker_ref), recipient));
         } else if heartbeat.intent == Intent::Return {
-            batch.push(PendingCommand::new(Command::EndShutdown(heartbeat.life), recipient));
+            batch.push(PendingCommand::new(Command::EndShutdown(heartbeat.broker_ref), recipient));
         } else if broker.fenced && heartbeat.ready && caught_up {
-            batch.push(PendingCommand::new(Command::UnfenceBroker(heartbeat.life), recipient));
+            batch
+                .push(PendingCommand::new(Command::UnfenceBroker(heartbeat.broker_ref), recipient));
         } else {
             self.send_reply(recipient, None);
         }
@@ -442,13 +445,13 @@ impl Term<'_> {
     /// a leadership transfer began and then failed. An expired lease is reported only once.
     fn renew_unfenced_leases(&mut self, expired: Vec<BrokerRef>) {
         let image = self.controller.metadata.image();
-        let is_still_there = |life: &BrokerRef| {
+        let is_still_there = |broker_ref: &BrokerRef| {
             image
-                .broker(life.broker)
-                .is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch)
+                .broker(broker_ref.broker)
+                .is_some_and(|broker| !broker.fenced && broker.epoch == broker_ref.epoch)
         };
-        for life in expired.into_iter().filter(is_still_there) {
-            self.leases.renew(self.now(), life);
+        for broker_ref in expired.into_iter().filter(is_still_there) {
+            self.leases.renew(self.now(), broker_ref);
         }
     }
 
@@ -462,12 +465,12 @@ impl Term<'_> {
         let dead = dead.map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch });
         let mut gone: Vec<BrokerRef> = dead.collect();
         gone.extend(self.leases.expired(now));
-        for life in &gone {
-            self.leases.forget(life.broker);
-            if life.broker == self.controller.metadata.node_id() {
-                self.leases.renew(now, *life);
+        for broker_ref in &gone {
+            self.leases.forget(broker_ref.broker);
+            if broker_ref.broker == self.controller.metadata.node_id() {
+                self.leases.renew(now, *broker_ref);
             } else {
-                batch.push(PendingCommand::new(Command::FenceBroker(*life), Recipient::None));
+                batch.push(PendingCommand::new(Command::FenceBroker(*broker_ref), Recipient::None));
             }
         }
         gone
@@ -554,7 +557,7 @@ impl Term<'_> {
     /// If all nodes have lost their metadata but this one has partitions, the id is a new one.
     /// Under the old id, the partitions would be treated as deleted.
     fn first_cluster_id(&self) -> Uuid {
-        let Some(noted) = self.controller.metadata.noted_cluster() else { return random_id() };
+        let Some(noted) = self.controller.metadata.stored_cluster_id() else { return random_id() };
         let partitions = self.controller.dir.partitions();
         if partitions.is_ok_and(|found| found.is_empty()) { noted } else { random_id() }
     }
@@ -735,10 +738,10 @@ impl Term<'_> {
             let is_progressing = before != step && step.is_some();
             before = step;
             let image = self.controller.metadata.image();
-            let serves = |life: BrokerRef| {
+            let serves = |broker_ref: BrokerRef| {
                 image
-                    .broker(life.broker)
-                    .is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch)
+                    .broker(broker_ref.broker)
+                    .is_some_and(|broker| !broker.fenced && broker.epoch == broker_ref.epoch)
             };
             while is_progressing
                 && requests.early.len() < limits::CONTROLLER_REQUESTS_MAX
@@ -746,9 +749,9 @@ impl Term<'_> {
             {
                 match request {
                     ControllerRequest::Heartbeat { heartbeat, reply }
-                        if heartbeat.intent == Intent::Serve && serves(heartbeat.life) =>
+                        if heartbeat.intent == Intent::Serve && serves(heartbeat.broker_ref) =>
                     {
-                        self.leases.renew(self.now(), heartbeat.life);
+                        self.leases.renew(self.now(), heartbeat.broker_ref);
                         #[cfg(test)]
                         Branch::HeartbeatWhileApplying.reach();
                         let _ = reply.send(Ok(HeartbeatReply::Known { fenced: false, index }));

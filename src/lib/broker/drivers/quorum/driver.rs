@@ -21,7 +21,7 @@ use crate::controller::SilentBroker;
 use crate::host::simulated::probes::{Branch, PlantedBug};
 use crate::host::thread::{BoundedSender, Receiver, Sender, bounded_queue};
 use crate::host::{self, Instant};
-use crate::os::FolderDisk;
+use crate::os::DirDisk;
 use crate::raft::{
     ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message,
     Output, ProposeError, Proposed, Quorum, QuorumReport, RaftError, ReportOrigin, Status,
@@ -129,7 +129,7 @@ impl DriverInbox {
 
 /// The Raft state machine and the handles that its thread uses.
 pub struct Driver {
-    pub quorum: Quorum<FolderDisk>,
+    pub quorum: Quorum<DirDisk>,
     pub queue: DriverQueue,
     /// The queue to the applier. It needs no bound: the controller proposes one entry at a time, so
     /// the queue holds only the committed entries that this node has not applied yet, which Raft
@@ -262,7 +262,7 @@ impl Driver {
     /// Starts a leadership transfer. Returns `false` if this node is not the leader or has no
     /// successor.
     fn transfer_leadership(&mut self) -> bool {
-        let Some(successor) = self.quorum.best_heir() else { return false };
+        let Some(successor) = self.quorum.best_successor() else { return false };
         self.quorum.transfer_to(successor).is_ok()
     }
 
@@ -359,8 +359,8 @@ impl Driver {
                     memory.has_new_entries = true;
                     self.applier.send(applier::ApplierCommand::Commit { index, entry })
                 }
-                Output::Role { leader, term, i_lead } => {
-                    self.change_role(Role { leader, term, i_lead, before: None }, memory)
+                Output::Role { leader, term, is_active_leader } => {
+                    self.change_role(Role { leader, term, is_active_leader, before: None }, memory)
                 }
                 Output::Members { voters, learners } => {
                     self.roles.publish_members(voters, learners);
@@ -386,8 +386,8 @@ impl Driver {
         mut role: Role,
         state: &mut LoopState,
     ) -> Result<(), SendError<applier::ApplierCommand>> {
-        let Role { leader, term, i_lead, .. } = role;
-        if let Some(leader) = leader.filter(|leader| i_lead || *leader != self.me) {
+        let Role { leader, term, is_active_leader, .. } = role;
+        if let Some(leader) = leader.filter(|leader| is_active_leader || *leader != self.me) {
             tracing::info!(
                 target: "klog::raft", node = self.me.get(), controller = leader.get(), term,
                 "controller elected"
@@ -399,7 +399,7 @@ impl Driver {
             state.silent_ticks = 0;
         }
         let for_ms = u64::try_from((TICK * state.silent_ticks).as_millis()).unwrap_or(u64::MAX);
-        if i_lead {
+        if is_active_leader {
             let previous = state.last_other_leader.take();
             role.before = previous.map(|broker| SilentBroker { broker, for_ms });
         }
@@ -407,7 +407,7 @@ impl Driver {
         let role = self.roles.next(role);
         // A loss of leadership is published at once. A win is published by the applier, after all
         // earlier entries.
-        if !i_lead {
+        if !is_active_leader {
             self.roles.publish(role);
         }
         self.applier.send(applier::ApplierCommand::Role(role))

@@ -77,7 +77,7 @@ impl Elections {
             let role = roles.role();
             host::select! {
                 _ = roles.changed_from(role) => (),
-                () = self.watch_offline_partitions(), if role.i_lead => return,
+                () = self.watch_offline_partitions(), if role.is_active_leader => return,
             }
         }
     }
@@ -232,7 +232,7 @@ impl Elections {
         let waits_until = Instant::now()
             + timeout.map_or(REPLICAS_WAIT_MAX, |timeout| REPLICAS_WAIT_MAX.min(timeout / 2));
         while Instant::now() < waits_until + RETRY_TIMEOUT {
-            if !self.controller.quorum.roles.role().i_lead {
+            if !self.controller.quorum.roles.role().is_active_leader {
                 return Err(ControlError::NotController);
             }
             let snapshot = self.controller.metadata.watch().borrow().clone();
@@ -364,7 +364,7 @@ impl Elections {
 
 /// Returns what node `me`, whose process is `incarnation`, knows about the brokers' processes.
 pub(super) fn contacts_of(me: BrokerId, incarnation: Uuid, peers: &Peers) -> Contacts {
-    let connected = peers.reach().borrow().connected.clone();
+    let connected = peers.watch_reachability().borrow().connected.clone();
     let mut contacts = BTreeMap::from([(me, Contact { incarnation, is_connected: true })]);
     for id in peers.ids() {
         if let Some(incarnation) = peers.incarnation(id) {

@@ -23,7 +23,7 @@ use crate::controller::{BrokerRef, Command, ControllerError, LogCondition, Regis
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::{DataFolder, Log, Shutdown};
+use crate::log::{DataDir, Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
@@ -132,7 +132,7 @@ impl Lifecycle {
         if is_recovering {
             self.controller.report(self.log_epochs()).await;
             recovery::finish(data)
-                .map_err(|error| StartError::Note { path: data.to_owned(), error })?;
+                .map_err(|error| StartError::EpochFile { path: data.to_owned(), error })?;
         } else {
             // The heartbeat task tries again, and a downgraded controller must not delay the start
             // forever.
@@ -181,7 +181,7 @@ impl Lifecycle {
             .brokers()
             .filter(|broker| broker.id != self.metadata.node_id() && broker.internal.is_some());
         let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
-        let mut reach = self.peers.reach();
+        let mut reach = self.peers.watch_reachability();
         let all_known = reach.wait_for(|reach| {
             others.iter().all(|id| reach.connected.contains(id) || reach.dead.contains(id))
         });
@@ -206,7 +206,7 @@ impl Lifecycle {
         if !self.is_replaced(incarnation) {
             return;
         }
-        let again = Registration { logs: LogCondition::Whole(incarnation.epoch), ..first.clone() };
+        let again = Registration { logs: LogCondition::Intact(incarnation.epoch), ..first.clone() };
         // After any failure, the next heartbeat is stale too, and leads here again.
         let reply = self.controller.control(Command::RegisterBroker(again)).await;
         if let Ok(Reply::Registered(Ok(epoch))) = reply
@@ -222,7 +222,7 @@ impl Lifecycle {
         // No sync is needed, because the epoch is not trusted after a power failure anyway.
         let epoch = incarnation.epoch.get().to_string().into_bytes();
         even_if_full(write_file, &path, &epoch)
-            .map_err(|error| StartError::Note { path, error })?;
+            .map_err(|error| StartError::EpochFile { path, error })?;
         self.quorum.set_registration(incarnation);
         Ok(())
     }
@@ -280,7 +280,7 @@ impl Lifecycle {
         if !others.is_empty() {
             let mut reasons: String = others
                 .into_iter()
-                .filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)))
+                .filter_map(|id| Some(format!("; node {id}: {}", self.peers.connection_error(id)?)))
                 .collect();
             if is_only_voter {
                 reasons += "; this node's metadata has it as the only voter, but may be an old \
@@ -301,11 +301,11 @@ impl Lifecycle {
             // Broker epoch 0 precedes every registration, so the controller treats these logs as an
             // old copy. Such a replica leads only after an unclean election.
             _ if recovery::is_pending(self.partitions.dir().path()) => {
-                LogCondition::Whole(BrokerEpoch::new(0).expect("not negative"))
+                LogCondition::Intact(BrokerEpoch::new(0).expect("not negative"))
             }
-            Some(epoch) => LogCondition::Whole(epoch),
+            Some(epoch) => LogCondition::Intact(epoch),
             None if is_new_disk(self.partitions.dir()) => LogCondition::Gone,
-            None => LogCondition::Unsure,
+            None => LogCondition::Unverified,
         }
     }
 
@@ -378,7 +378,7 @@ impl Lifecycle {
     ) -> Result<HeartbeatReply, ControlError> {
         self.controller
             .send_heartbeat(BrokerHeartbeat {
-                life: incarnation,
+                broker_ref: incarnation,
                 applied: self.metadata.applied(),
                 ready: true,
                 intent,
@@ -416,7 +416,7 @@ impl Lifecycle {
     async fn send_heartbeats(&self, silent_steps: &AtomicU32, mut health: HealthCheck) {
         let timeout = Duration::from_millis(self.metadata.config().broker_session_ms);
         let mut snapshot = self.metadata.watch();
-        while let Some(incarnation) = self.quorum.life() {
+        while let Some(incarnation) = self.quorum.broker_ref() {
             // Send no heartbeats while the applier is stalled, so that the node is fenced.
             // Otherwise it would be assigned partitions that it never learns of, and would keep
             // leading those that have moved.
@@ -436,7 +436,7 @@ impl Lifecycle {
             let request = async {
                 // After a pause, this node may wrongly believe that it is the controller and
                 // acknowledge its own heartbeat.
-                if role.i_lead && self.quorum.pause_detector.may_be_stale(sent) {
+                if role.is_active_leader && self.quorum.pause_detector.may_be_stale(sent) {
                     self.controller.control(Command::Confirm).await?;
                 }
                 self.heartbeat(incarnation, intent).await
@@ -574,7 +574,8 @@ impl Lifecycle {
     /// Returns whether a connected voter knows another controller. A firewall that rejects
     /// connections makes live voters look dead, while they continue without this node.
     async fn peer_knows_controller(&self, within: Duration) -> bool {
-        let reached = &self.quorum.roles.members().voters & &self.peers.reach().borrow().connected;
+        let reached = &self.quorum.roles.members().voters
+            & &self.peers.watch_reachability().borrow().connected;
         let responses =
             join_all(reached.into_iter().map(|peer| {
                 tokio::time::timeout(within, self.controller.has_other_controller(peer))
@@ -586,14 +587,14 @@ impl Lifecycle {
     /// may give this node's partitions to others. As their old leader, it would accept writes that
     /// get lost, and reset consumers whose offsets are past the end of its logs.
     async fn end_isolation(&self, index: u64, deadline: Instant) {
-        if self.quorum.is_cut_off() && self.metadata.wait_for(index, deadline).await {
+        if self.quorum.is_isolated() && self.metadata.wait_for(index, deadline).await {
             self.set_isolated(false);
         }
     }
 
     /// Like [`Self::end_isolation`], for all entries that this node knows to be committed.
     async fn end_isolation_without_controller(&self, deadline: Instant) {
-        if !self.quorum.is_cut_off() {
+        if !self.quorum.is_isolated() {
             return;
         }
         let Ok(Ok(status)) = tokio::time::timeout_at(deadline, self.quorum.status()).await else {
@@ -610,7 +611,7 @@ impl Lifecycle {
         if has_changed {
             #[cfg(test)]
             Branch::NodeIsolated.reach();
-            self.partitions.cut_off(self.clock.tick(), is_isolated);
+            self.partitions.set_isolated(self.clock.tick(), is_isolated);
             self.partitions.notices().log_incident(if is_isolated {
                 &Incident::Isolated
             } else {
@@ -631,7 +632,7 @@ impl Lifecycle {
             return;
         }
 
-        let Some(incarnation) = self.quorum.life() else { return };
+        let Some(incarnation) = self.quorum.broker_ref() else { return };
         let leaving = async {
             if let Ok(HeartbeatReply::Known { index, .. }) =
                 self.heartbeat(incarnation, Intent::Leave).await
@@ -639,7 +640,7 @@ impl Lifecycle {
                 self.metadata.wait_for(index, Instant::now() + HANDOVER_TIMEOUT).await;
             }
             let role = self.quorum.roles.role();
-            if !role.i_lead {
+            if !role.is_active_leader {
                 return;
             }
             if self.quorum.driver.try_send(DriverCommand::TransferLeadership).is_ok() {
@@ -654,6 +655,6 @@ impl Lifecycle {
 
 /// Returns whether the data directory has never been used. Having no partitions is not enough: a
 /// power failure can lose new ones, and may leave the epoch file empty.
-fn is_new_disk(dir: &DataFolder) -> bool {
+fn is_new_disk(dir: &DataDir) -> bool {
     !dir.path().join(BROKER_EPOCH).exists() && dir.partitions().is_ok_and(|found| found.is_empty())
 }

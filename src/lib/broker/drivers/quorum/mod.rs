@@ -76,7 +76,7 @@ use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::controller::{BrokerRef, Registration};
 use crate::host;
 use crate::host::thread::{self, Receiver, Thread};
-use crate::os::FolderDisk;
+use crate::os::DirDisk;
 use crate::raft::{Quorum, QuorumConfig, RaftError, Status};
 use crate::types::files::QUORUM;
 use crate::types::{BrokerId, Uuid, join_host_port, limits};
@@ -104,7 +104,7 @@ pub struct QuorumHandle {
     failed: watch::Sender<Option<String>>,
     /// A random id of this process, which distinguishes it from earlier runs of the node.
     incarnation: Uuid,
-    life: Arc<Mutex<Option<BrokerRef>>>,
+    broker_ref: Arc<Mutex<Option<BrokerRef>>>,
     /// The parameters with which this process first registered.
     registration: Arc<OnceLock<Registration>>,
     /// Whether this node is isolated, so that the controller may have moved its partitions'
@@ -133,7 +133,7 @@ type HeartbeatAck = (Range<Instant>, u64);
 /// The Raft state and the receiving ends of the queues, held between [`QuorumHandle::open`] and
 /// [`start`].
 pub struct QuorumParts {
-    quorum: Quorum<FolderDisk>,
+    quorum: Quorum<DirDisk>,
     driver: DriverQueue,
     applier: Receiver<applier::ApplierCommand>,
     controller: mpsc::Receiver<controller::ControllerRequest>,
@@ -152,7 +152,7 @@ impl QuorumHandle {
         election_ms: u64,
         data: &Path,
     ) -> Result<(QuorumHandle, QuorumParts), StartError> {
-        let disk = FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
+        let disk = DirDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
         let quorum = quorum_config(config, election_ms, data);
         let mut quorum = open_or_quarantine(disk, quorum, config, data)?;
         if !recovery::is_pending(data) {
@@ -172,7 +172,7 @@ impl QuorumHandle {
             controller,
             failed: watch::channel(None).0,
             incarnation,
-            life: Arc::default(),
+            broker_ref: Arc::default(),
             registration: Arc::default(),
             last_confirmation: Arc::default(),
             isolated: watch::channel(false).0,
@@ -200,12 +200,12 @@ impl QuorumHandle {
     }
 
     /// Returns this broker's id and epoch, once it is registered.
-    pub fn life(&self) -> Option<BrokerRef> {
-        *self.life.locked()
+    pub fn broker_ref(&self) -> Option<BrokerRef> {
+        *self.broker_ref.locked()
     }
 
-    fn set_registration(&self, life: BrokerRef) {
-        *self.life.locked() = Some(life);
+    fn set_registration(&self, broker_ref: BrokerRef) {
+        *self.broker_ref.locked() = Some(broker_ref);
     }
 
     fn last_ack(&self) -> Option<HeartbeatAck> {
@@ -214,13 +214,13 @@ impl QuorumHandle {
 
     /// Returns whether this node is isolated, so that the controller may have moved its partitions'
     /// leadership without its knowledge.
-    pub fn is_cut_off(&self) -> bool {
+    pub fn is_isolated(&self) -> bool {
         *self.isolated.borrow()
     }
 
-    /// Waits until [`QuorumHandle::is_cut_off`] equals `expected`.
-    pub async fn cut_off_comes_to(&self, expected: bool) {
-        let _ = self.isolated.subscribe().wait_for(|cut_off| *cut_off == expected).await;
+    /// Waits until [`QuorumHandle::is_isolated`] equals `expected`.
+    pub async fn wait_for_isolation(&self, expected: bool) {
+        let _ = self.isolated.subscribe().wait_for(|is_isolated| *is_isolated == expected).await;
     }
 
     /// Returns the Raft status of this node.
@@ -278,11 +278,11 @@ fn quorum_config(config: &ServerConfig, election_ms: u64, data: &Path) -> Quorum
 
 /// Opens the metadata log. A damaged one is moved aside if the other voters can replace it.
 fn open_or_quarantine(
-    disk: FolderDisk,
+    disk: DirDisk,
     quorum: QuorumConfig,
     config: &ServerConfig,
     data: &Path,
-) -> Result<Quorum<FolderDisk>, StartError> {
+) -> Result<Quorum<DirDisk>, StartError> {
     let is_damage = |error: &RaftError| {
         matches!(
             error,
@@ -310,7 +310,7 @@ fn open_or_quarantine(
                 "{error}: moved it to {kept}; fetching the metadata from the other voters"
             );
             let disk =
-                FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
+                DirDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
             opened = Quorum::open(disk, quorum);
         }
     }
@@ -318,7 +318,7 @@ fn open_or_quarantine(
     match opened {
         Ok(quorum) => Ok(quorum),
         Err(error) if is_damage(&error) => Err(StartError::DamagedQuorum {
-            folder: data.join(QUORUM),
+            dir: data.join(QUORUM),
             error,
             has_others: config.has_other_voters(),
         }),
@@ -397,7 +397,7 @@ async fn run_thread<E: Display>(
 
 /// Forwards changes in the peers' reachability to the Raft driver.
 pub async fn forward_reachability(handle: QuorumHandle, peers: Arc<Peers>) {
-    let mut reachability = peers.reach();
+    let mut reachability = peers.watch_reachability();
     reachability.mark_changed();
     while reachability.changed().await.is_ok() {
         let now = reachability.borrow_and_update().clone();
@@ -432,7 +432,7 @@ pub async fn maintain_peer_connections(
         let mut addresses = BTreeMap::new();
         let referral = referred.borrow_and_update().clone();
         if let Some((id, address)) = referral
-            && handle.life().is_none()
+            && handle.broker_ref().is_none()
         {
             addresses.insert(id, address);
         }

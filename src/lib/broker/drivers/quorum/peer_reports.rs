@@ -40,7 +40,7 @@ enum Outcome {
 
 /// Runs until dropped.
 pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
-    let mut reachability = peers.reach();
+    let mut reachability = peers.watch_reachability();
     let mut callers = peers.callers();
     let mut foreign_caller = peers.foreign_caller();
     // A node without a cluster id has no metadata that could be outdated.

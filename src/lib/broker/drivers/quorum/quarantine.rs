@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::os::{make_private, sync_folder};
+use crate::os::{make_private, sync_dir};
 use crate::types::files::QUORUM;
 
 /// Replaces the quorum directory with an empty one, moves the old directory into that as
@@ -20,6 +20,6 @@ pub(super) fn quarantine(data: &Path) -> io::Result<PathBuf> {
     make_private(&quorum)?;
     let kept = quorum.join("quarantine");
     fs::rename(&aside, &kept)?;
-    sync_folder(data)?;
+    sync_dir(data)?;
     Ok(kept)
 }

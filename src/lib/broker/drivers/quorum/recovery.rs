@@ -11,7 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use crate::os::{replace_file, sync_folder};
+use crate::os::{replace_file, sync_dir};
 use crate::raft::{Divergence, DivergenceCause};
 use crate::types::files::{DIVERGED_QUORUM, OUTDATED, QUORUM};
 
@@ -101,7 +101,7 @@ pub fn discard_if_outdated(data: &Path) -> io::Result<()> {
         finish(data)?;
     }
     fs::rename(data.join(QUORUM), data.join(DIVERGED_QUORUM))?;
-    sync_folder(data)
+    sync_dir(data)
 }
 
 /// Whether the metadata under which this node's partitions were written has been discarded.
@@ -114,7 +114,7 @@ pub(super) fn finish(data: &Path) -> io::Result<()> {
     let kept =
         data.join(QUORUM).join(format!("diverged-{}", jiff::Timestamp::now().as_millisecond()));
     // Make the renames of stray partition directories durable before the marker is removed.
-    sync_folder(data)?;
+    sync_dir(data)?;
     fs::rename(data.join(DIVERGED_QUORUM), kept)?;
-    sync_folder(data)
+    sync_dir(data)
 }

@@ -137,7 +137,7 @@ impl ControllerClient {
             let trims = Command::RecordTrims(request.trims.iter().filter_map(parse).collect());
             let done = self.decide_locally(trims).await?;
             if let Reply::Broker(Err(rejection)) = done.reply {
-                return Ok(to_wire::refusal(&rejection));
+                return Ok(to_wire::controller_rejection(&rejection));
             }
         }
         Ok(ErrorCode::None)

@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 use super::entry;
 use crate::controller::{Annotation, Broker, ClusterImage, Partition, Record, stale_entry};
-use crate::os::{FolderDisk, make_private, remove_tree};
+use crate::os::{DirDisk, make_private, remove_tree};
 use crate::raft::offline::{self, StoredLog};
 use crate::types::files::{QUORUM, QUORUM_LOG};
 use crate::types::{BrokerId, LeaderEpoch, Uuid};
@@ -46,7 +46,7 @@ impl StoredMetadata {
             if !quorum.join(QUORUM_LOG).exists() {
                 continue;
             }
-            let Ok(disk) = FolderDisk::open(&quorum) else { continue };
+            let Ok(disk) = DirDisk::open(&quorum) else { continue };
             let Ok(log) = offline::read(disk) else { continue };
             valid.extend(StoredMetadata::replay(log));
         }
@@ -113,7 +113,7 @@ impl StoredMetadata {
         make_private(data)?;
         remove_tree(&data.join(QUORUM))?;
         let state = Bytes::from(entry::encode(&self.image.to_records()));
-        let disk = FolderDisk::open(&data.join(QUORUM))?;
+        let disk = DirDisk::open(&data.join(QUORUM))?;
         offline::write(disk, self.last, state, voters, observers).map_err(io::Error::other)
     }
 }

@@ -16,7 +16,7 @@ pub struct Role {
     /// The current Raft term.
     pub term: u64,
     /// Whether this node is the leader and has applied all entries committed before its election.
-    pub i_lead: bool,
+    pub is_active_leader: bool,
     /// If this node is the leader, the other node that led before it and how long that node had
     /// been silent.
     pub before: Option<SilentBroker>,
@@ -109,11 +109,19 @@ mod tests {
     #[test]
     fn late_role_does_not_overwrite_a_newer_one() {
         let roles = Roles::default();
-        let won =
-            roles.next(Role { leader: BrokerId::new(1), term: 2, i_lead: true, before: None });
-        let lost = roles.next(Role { leader: None, term: 3, i_lead: false, before: None });
+        let won = roles.next(Role {
+            leader: BrokerId::new(1),
+            term: 2,
+            is_active_leader: true,
+            before: None,
+        });
+        let lost =
+            roles.next(Role { leader: None, term: 3, is_active_leader: false, before: None });
         roles.publish(lost);
         roles.publish(won);
-        assert_eq!(roles.role(), Role { leader: None, term: 3, i_lead: false, before: None });
+        assert_eq!(
+            roles.role(),
+            Role { leader: None, term: 3, is_active_leader: false, before: None }
+        );
     }
 }

@@ -178,7 +178,7 @@ impl ControllerClient {
         while Instant::now() < deadline {
             // A transfer fails if the successor does not catch up within an election timeout.
             let _ = self.quorum.driver.try_send(DriverCommand::TransferLeadership);
-            if !role.i_lead {
+            if !role.is_active_leader {
                 return ControlError::NotController;
             }
             if timeout(TRANSFER_BACKOFF, self.quorum.roles.changed_from(role)).await.is_ok() {
@@ -190,7 +190,7 @@ impl ControllerClient {
 
     async fn leader_status(&self) -> Result<Status, ControlError> {
         match self.quorum.status().await {
-            Ok(status) if status.i_lead => Ok(status),
+            Ok(status) if status.is_active_leader => Ok(status),
             Ok(_) | Err(_) => Err(ControlError::NotController),
         }
     }

@@ -13,7 +13,9 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, FutureExt as _};
 
 use crate::broker::runtime::SHARE_THREAD_AFTER;
-use crate::broker::storage::partition::{CopyError, FetcherAction, LeaderFetchResult, Partition};
+use crate::broker::storage::partition::{
+    FetcherAction, LeaderFetchResult, Partition, ReplicaFetchError,
+};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::storage::replication::FetcherInbox;
 use crate::client::peer::PeerConnectionClass;
@@ -222,7 +224,7 @@ impl Fetcher {
         self.changed.insert(key);
         self.backoffs.remove(&key);
         let Some(followed) = self.followed.get(&key) else { return };
-        match followed.partition.copy_ask().filter(|(fetch, _)| fetch.leader == self.leader) {
+        match followed.partition.next_fetch().filter(|(fetch, _)| fetch.leader == self.leader) {
             Some((position, log_start)) => {
                 let compaction = followed.partition.compaction_report();
                 self.fetchable.insert(key, PartitionFetch { position, log_start, compaction });
@@ -452,35 +454,38 @@ impl Fetcher {
     async fn handle_action(
         &mut self,
         key: Key,
-        action: Result<FetcherAction, CopyError>,
+        action: Result<FetcherAction, ReplicaFetchError>,
     ) -> CheckpointScope {
         match action {
             Ok(FetcherAction::Ignored) => self.refresh_partition(key),
-            Ok(FetcherAction::AskOn) => self.continue_after_success(key),
-            Ok(FetcherAction::NoteStart) => {
+            Ok(FetcherAction::Fetch) => self.continue_after_success(key),
+            Ok(FetcherAction::CheckpointLogStart) => {
                 self.continue_after_success(key);
                 return CheckpointScope::Offsets;
             }
-            Ok(FetcherAction::NoteRecoveryPoint) => {
+            Ok(FetcherAction::CheckpointRecoveryPoint) => {
                 self.continue_after_success(key);
                 return CheckpointScope::All;
             }
-            Err(CopyError::Append(AppendError::Damaged(_) | AppendError::NotNext { .. })) => {
+            Err(ReplicaFetchError::Append(
+                AppendError::Damaged(_) | AppendError::NotNext { .. },
+            )) => {
                 if let Some(followed) = self.followed.get(&key) {
                     self.report_corrupt_batch(&followed.partition).await;
                 }
                 self.back_off(key);
             }
             // Retry a failed append or truncation later, when the disk may have space again.
-            Ok(FetcherAction::Rest | FetcherAction::AskRange) | Err(CopyError::Append(_)) => {
+            Ok(FetcherAction::BackOff | FetcherAction::ListOffsets)
+            | Err(ReplicaFetchError::Append(_)) => {
                 self.back_off(key);
             }
-            Err(CopyError::Cut(_)) => {
+            Err(ReplicaFetchError::Truncate(_)) => {
                 self.back_off(key);
                 // The truncation may have been partly done.
                 return CheckpointScope::All;
             }
-            Err(CopyError::Gone) => {
+            Err(ReplicaFetchError::Gone) => {
                 self.followed.remove(&key);
                 self.fetchable.remove(&key);
                 self.changed.insert(key);
@@ -511,17 +516,17 @@ impl Fetcher {
         partition: Arc<Partition>,
         requested: PartitionFetch,
         result: ResponsePartition,
-    ) -> Result<FetcherAction, CopyError> {
+    ) -> Result<FetcherAction, ReplicaFetchError> {
         let action = apply_response(&self.replicator, partition.clone(), requested, result).await?;
-        if action != FetcherAction::AskRange {
+        if action != FetcherAction::ListOffsets {
             return Ok(action);
         }
         let Some((start, end)) = self.leader_offset_range(&partition, &requested).await else {
-            return Ok(FetcherAction::Rest);
+            return Ok(FetcherAction::BackOff);
         };
         let replicator = Arc::clone(&self.replicator);
         let truncate = move |_: &Partitions| {
-            partition.copied(
+            partition.apply_fetch_response(
                 &requested.position,
                 LeaderFetchResult::Range { start, end },
                 replicator.clock.tick(),
@@ -532,7 +537,7 @@ impl Fetcher {
             .partitions
             .spawn_blocking("a log truncation", truncate)
             .await
-            .unwrap_or(Ok(FetcherAction::Rest))
+            .unwrap_or(Ok(FetcherAction::BackOff))
     }
 
     /// Returns the leader's log start and end offsets, using ListOffsets.
@@ -604,7 +609,7 @@ async fn apply_response(
     partition: Arc<Partition>,
     requested: PartitionFetch,
     result: ResponsePartition,
-) -> Result<FetcherAction, CopyError> {
+) -> Result<FetcherAction, ReplicaFetchError> {
     let tick = replicator.clock.tick();
     let wall = replicator.clock.wall();
     let diverging = &result.diverging_epoch;
@@ -619,13 +624,14 @@ async fn apply_response(
         };
         #[cfg(test)]
         Branch::FollowerTruncated.reach();
-        let truncate =
-            move |_: &Partitions| partition.copied(&requested.position, outcome, tick, wall);
+        let truncate = move |_: &Partitions| {
+            partition.apply_fetch_response(&requested.position, outcome, tick, wall)
+        };
         return replicator
             .partitions
             .spawn_blocking("a log truncation", truncate)
             .await
-            .unwrap_or(Ok(FetcherAction::Rest));
+            .unwrap_or(Ok(FetcherAction::BackOff));
     }
 
     if result.records.bytes().is_some_and(|records| starts_epoch(&requested, records)) {
@@ -635,7 +641,7 @@ async fn apply_response(
             .partitions
             .spawn_blocking("the start of a leader epoch", append)
             .await
-            .unwrap_or(Ok(FetcherAction::Rest));
+            .unwrap_or(Ok(FetcherAction::BackOff));
     }
     apply_records(&partition, &requested, &result, tick, wall)
 }
@@ -647,7 +653,7 @@ fn apply_records(
     result: &ResponsePartition,
     tick: Tick,
     wall: WallMs,
-) -> Result<FetcherAction, CopyError> {
+) -> Result<FetcherAction, ReplicaFetchError> {
     let none = bytes::Bytes::new();
     let outcome = match ErrorCode::from(result.error_code) {
         ErrorCode::None => match (

@@ -12,7 +12,7 @@ use crate::broker::runtime::supervisor::joined;
 use crate::broker::storage::isr_proposals::IsrProposal;
 use crate::broker::storage::partition::PartitionSet;
 use crate::host::{self, JoinSet};
-use crate::partition::isr_answer_of;
+use crate::partition::isr_response_of;
 use crate::replica::IsrResponse;
 use crate::types::{BrokerId, Clock as _, CollectMap as _};
 
@@ -34,7 +34,7 @@ impl Replicator {
             (self.metadata.config().replica_lag_ms_max / CHECKS_PER_LAG).max(1),
         )
         .max(CHECK_INTERVAL_MIN);
-        let mut reachability = self.peers.reach();
+        let mut reachability = self.peers.watch_reachability();
         let mut dead = BTreeSet::new();
         let mut check_at = Instant::now() + interval;
         let mut requests = JoinSet::new();
@@ -57,7 +57,7 @@ impl Replicator {
                     for id in dead.difference(&before) {
                         let tick = self.clock.tick();
                         for partition in self.partitions.table().partitions() {
-                            partition.died(tick, *id);
+                            partition.handle_broker_exit(tick, *id);
                         }
                     }
                     check_at = self.check_lag(interval, &dead);
@@ -79,9 +79,9 @@ impl Replicator {
         let mut next = None;
         for partition in self.partitions.activity().members(PartitionSet::Active) {
             for id in dead {
-                partition.died(tick, *id);
+                partition.handle_broker_exit(tick, *id);
             }
-            let deadline = partition.ring(tick);
+            let deadline = partition.handle_timeout(tick);
             next = [next, deadline].into_iter().flatten().min();
         }
 
@@ -109,13 +109,13 @@ impl Replicator {
                 continue;
             };
             let result = match by_partition.remove(&(topic, index)) {
-                Some(outcome) => isr_answer_of(outcome, leader_epoch),
+                Some(outcome) => isr_response_of(outcome, leader_epoch),
                 None => IsrResponse::Unanswered,
             };
-            if matches!(result, IsrResponse::Unanswered | IsrResponse::Refused) {
+            if matches!(result, IsrResponse::Unanswered | IsrResponse::Rejected) {
                 status = BatchOutcome::NeedsRetry;
             }
-            partition.isr_answered(tick, leader_epoch, partition_epoch, result);
+            partition.handle_isr_response(tick, leader_epoch, partition_epoch, result);
         }
         status
     }

@@ -202,7 +202,7 @@ impl Replicator {
         let notices = self.partitions.notices();
         let dir = self.partitions.dir().partition(partition.tp());
         if partition.with_log(Log::repair_stage).flatten() != Some(RepairStage::NoCopy) {
-            notices.log_once(&Notice::RepairDelayed { folder: dir, why: error.to_string() });
+            notices.log_once(&Notice::RepairDelayed { dir, why: error.to_string() });
             return;
         }
         for damage in partition
@@ -211,7 +211,7 @@ impl Replicator {
             .flatten()
             .filter(|damage| damage.offsets.is_some())
         {
-            notices.log_once(&Notice::NoGoodCopy { damage, folder: dir.clone() });
+            notices.log_once(&Notice::NoGoodCopy { damage, dir: dir.clone() });
         }
     }
 }

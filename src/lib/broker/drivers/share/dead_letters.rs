@@ -227,7 +227,7 @@ impl ShareService {
         let partition = partition.ok_or_else(unavailable)?;
         let rules = partition.rules();
         let now = runtime.clock.wall();
-        let epoch = partition.marks(None).map_err(|_| unavailable())?.leader_epoch;
+        let epoch = partition.offsets(None).map_err(|_| unavailable())?.leader_epoch;
 
         // Validation compresses the batch if the topic has a codec.
         let valid = spawn_blocking_isolated("a validation of dead letters", move || {

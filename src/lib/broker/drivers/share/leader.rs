@@ -262,13 +262,14 @@ impl ShareLeader {
     }
 
     fn offsets(&self) -> Result<PartitionOffsets, ShareError> {
-        self.partition.marks(Some(self.epoch)).map_err(|_| ShareError::FencedState)
+        self.partition.offsets(Some(self.epoch)).map_err(|_| ShareError::FencedState)
     }
 
     async fn offset_at(&self, time: WallMs, end: Offset) -> Result<Offset, ShareError> {
         let partition = self.partition.clone();
-        let lookup =
-            move || partition.look_up(|log, source| log.offset_for_time(time, end, source)).ok();
+        let lookup = move || {
+            partition.with_uncached_log(|log, source| log.offset_for_time(time, end, source)).ok()
+        };
         let found = spawn_blocking_isolated("an offset lookup", lookup)
             .await
             .flatten()
@@ -426,7 +427,10 @@ impl ShareLeader {
 
     /// Succeeds while the leader epoch lasts, even if this node is isolated.
     fn check_leadership(&self) -> Result<(), ShareError> {
-        self.partition.marks_of_any(Some(self.epoch)).map(drop).map_err(|_| ShareError::FencedState)
+        self.partition
+            .local_offsets(Some(self.epoch))
+            .map(drop)
+            .map_err(|_| ShareError::FencedState)
     }
 
     fn unload_if_idle(self: &Arc<Self>, service: &ShareService, now: Tick) -> bool {

@@ -52,7 +52,7 @@ impl ShareService {
             let leader =
                 || image.topic_by_id(topic_id)?.partition(PartitionIndex::new(index)?)?.leader;
             if let Some(offsets) =
-                topic.partition(index).and_then(|partition| partition.marks(None).ok())
+                topic.partition(index).and_then(|partition| partition.offsets(None).ok())
             {
                 ends.insert((topic_id, index), offsets.high_watermark.get());
             } else if let Some(leader) = leader() {

@@ -119,7 +119,7 @@ impl ShareService {
     fn source_of(&self, report: &StateReport) -> Option<Source> {
         let table = self.groups.runtime.partitions.table();
         let partition = table.topic_by_id(report.topic_id)?.partition(report.partition)?.clone();
-        let epoch = partition.marks(None).ok()?.leader_epoch;
+        let epoch = partition.offsets(None).ok()?.leader_epoch;
         Some(Source { partition, epoch })
     }
 

@@ -45,7 +45,7 @@ impl Source {
     ) -> Result<Option<(Content, i64)>, PartitionReadError> {
         let from = offsets.start;
         let epoch = self.epoch;
-        let before = self.partition.marks(Some(self.epoch))?;
+        let before = self.partition.offsets(Some(self.epoch))?;
         let mut params = SpanParams {
             epoch,
             offsets,
@@ -69,7 +69,7 @@ impl Source {
 
         // A read that finds nothing proves a gap only between the log start offset after it and the
         // upper bound before it.
-        let log_start = self.partition.marks(Some(epoch))?.log_start.get();
+        let log_start = self.partition.offsets(Some(epoch))?.log_start.get();
         let upper =
             if is_read_committed { before.last_stable.get() } else { before.high_watermark.get() };
         if from < log_start {
@@ -132,7 +132,7 @@ impl Source {
 /// Decompresses a batch. Returns `None` if it is corrupt.
 pub fn decompress(bytes: &[u8]) -> Option<DecompressedBatch<'_>> {
     let batch = BatchView::first(bytes).ok()?;
-    batch.check_crc().and_then(|()| batch.unpack(UNCOMPRESSED_BYTES_MAX)).ok()
+    batch.check_crc().and_then(|()| batch.decompress(UNCOMPRESSED_BYTES_MAX)).ok()
 }
 
 /// Returns the first of `offsets` that has a record in a batch, or their end. Returns `None` if the

@@ -76,7 +76,7 @@ impl CoordinatorService for TxnService {
         let mut effects = Vec::new();
         transactions.replayed(&mut effects);
         let marking = effects.into_iter().map(|effect| match effect {
-            Effect::Mark(marking) => marking,
+            Effect::WriteMarkers(marking) => marking,
             Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => {
                 unreachable!("a replay only resumes markers")
             }
@@ -108,8 +108,12 @@ impl Coordinator<TxnService> {
         let (submitted, marking) = {
             let mut state = self.lock()?;
             let ticket = state.next_ticket();
-            let (reply, marking) =
-                self.run_steps(service, &mut state, Event::Ask(ticket, id, request), Some(ticket));
+            let (reply, marking) = self.run_steps(
+                service,
+                &mut state,
+                Event::Request(ticket, id, request),
+                Some(ticket),
+            );
             let submitted = match reply {
                 Some(reply) => Submitted::Done(reply),
                 None => Submitted::Pending(state.wait(ticket)),
@@ -168,7 +172,7 @@ impl Coordinator<TxnService> {
                         own_reply = Some(reply)
                     }
                     Effect::Reply(ticket, reply) => state.reply(ticket, reply),
-                    Effect::Mark(one) => marking.push(one),
+                    Effect::WriteMarkers(one) => marking.push(one),
                     Effect::TimedOut(id, timeout_ms) => service
                         .runtime
                         .partitions
@@ -192,7 +196,7 @@ impl Coordinator<TxnService> {
         let Some(batch) =
             encode_batch(records.iter().map(encode), service.runtime.clock.wall(), None)
         else {
-            return Some(Event::Refused(append, AppendFailure::TooLarge));
+            return Some(Event::Rejected(append, AppendFailure::TooLarge));
         };
         match self.log.append(&service.runtime, &batch) {
             Ok(AppendStatus::Committed) => Some(Event::Committed(append)),
@@ -200,7 +204,7 @@ impl Coordinator<TxnService> {
                 service.runtime.tasks.spawn(self.clone().finish(service.clone(), append, written));
                 None
             }
-            Err(error) => Some(Event::Refused(append, failure((&error).into()))),
+            Err(error) => Some(Event::Rejected(append, failure((&error).into()))),
         }
     }
 
@@ -210,7 +214,7 @@ impl Coordinator<TxnService> {
         let event = if is_committed {
             Event::Committed(append)
         } else {
-            Event::Refused(append, AppendFailure::NotLeader)
+            Event::Rejected(append, AppendFailure::NotLeader)
         };
         self.drive(&service, event);
     }

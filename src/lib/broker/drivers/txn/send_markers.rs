@@ -47,7 +47,7 @@ pub(super) async fn write(
                 remaining.clear();
             }
             if remaining.is_empty() {
-                coordinator.drive(&service, Event::Marked(marking.id, marking.producer));
+                coordinator.drive(&service, Event::MarkersWritten(marking.id, marking.producer));
                 return;
             }
         }
@@ -220,7 +220,7 @@ mod tests {
             .runtime
             .local_partition(TRANSACTIONS_TOPIC, "t")
             .expect("this node is the leader");
-        let published = partition.marks(None).expect("this node is the leader").leader_epoch;
+        let published = partition.offsets(None).expect("this node is the leader").leader_epoch;
         let unknown = TopicPartition {
             topic: TopicName::new("t").expect("a name"),
             partition: PartitionIndex::new(0).expect("a number"),
@@ -256,7 +256,7 @@ mod tests {
             .expect("this node is the leader");
         let log = CoordinatorLog::new(
             own.clone(),
-            own.marks(None).expect("this node is the leader").leader_epoch,
+            own.offsets(None).expect("this node is the leader").leader_epoch,
         );
         for to in
             [own, node.group_service.partition_of_group("g").expect("this node is the leader")]

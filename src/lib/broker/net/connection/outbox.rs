@@ -57,7 +57,7 @@ pub enum Chunk {
 
 impl Outbox {
     /// Returns the buffer to which responses are appended.
-    pub fn answers(&mut self) -> &mut ResponseBuffer {
+    pub fn responses(&mut self) -> &mut ResponseBuffer {
         &mut self.responses
     }
 

@@ -73,7 +73,7 @@ async fn run_exchange(
     inbox: &mut BytesMut,
     renewal: Option<Bytes>,
 ) -> Result<Authenticated, Close> {
-    let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
+    let cx = Arc::new(Context { is_authenticating: true, ..cx.clone() });
     let lifetime = cx.node.settings().connections_reauth_ms_max.map(Duration::from_millis);
     let settings = listener_settings(&cx.node.config.settings, &cx.listener.name);
     let number = |key: &str, default: usize| {
@@ -224,7 +224,7 @@ impl SaslExchange<'_> {
         let mut request = SaslRequest::read(&self.cx, &frame)?;
         if let Some(interception) = &mut request.interception {
             let is_failed =
-                Box::pin(interception.fail_authentication(self.outbox.answers())).await?;
+                Box::pin(interception.fail_authentication(self.outbox.responses())).await?;
             if is_failed {
                 self.send().await?;
                 return Err(Close);
@@ -265,7 +265,7 @@ impl SaslExchange<'_> {
             &request.cx,
             &SaslHandshakeResponse { error_code: error.code(), mechanisms },
             &[],
-            self.outbox.answers(),
+            self.outbox.responses(),
         );
         request.complete(error);
 
@@ -310,14 +310,14 @@ impl SaslExchange<'_> {
             }
         };
 
-        responder.send_unthrottled(&request.cx, &response, &[], self.outbox.answers());
+        responder.send_unthrottled(&request.cx, &response, &[], self.outbox.responses());
         request.complete(response.error_code.into());
         self.send().await?;
         if failed { Err(Close) } else { Ok(user) }
     }
 
     async fn handle_api_versions(&mut self, frame: Bytes) -> Result<(), Close> {
-        let responses = self.outbox.answers();
+        let responses = self.outbox.responses();
         let mut coalescer = WriteCoalescer::default();
         let mut reply = dispatch::begin(&mut self.cx, frame, responses, &mut coalescer)?;
         if let Reply::Suspended(work) = reply {
@@ -364,7 +364,7 @@ impl SaslExchange<'_> {
             tokio::time::sleep(self.failure_delay).await;
             return Err(Close);
         };
-        self.outbox.answers().put_bare(&response);
+        self.outbox.responses().put_bare(&response);
         self.send().await?;
         Ok(user)
     }
@@ -474,7 +474,7 @@ impl SaslExchange<'_> {
                     Ok(Some(true)) => Ok(Outcome::Authenticated(user, Bytes::new())),
                     Ok(Some(false)) => Err(ScramError::Password),
                     Ok(None) | Err(_) => {
-                        Err(ScramError::Refused("the password was not checked in time".to_owned()))
+                        Err(ScramError::Rejected("the password was not checked in time".to_owned()))
                     }
                 }
             }

@@ -139,7 +139,7 @@ impl Transport {
 
     /// Returns the server name that the client requested with SNI. Clients do not send IP addresses
     /// there.
-    pub fn asked_for(&self) -> Option<&str> {
+    pub fn server_name(&self) -> Option<&str> {
         self.tls.as_ref()?.server_name()
     }
 

@@ -28,7 +28,7 @@ pub fn page(node: &Arc<Node>) -> String {
     holdbacks(node, &mut page);
     clock(node, &mut page);
     groups(node, &mut page);
-    if let Some(metrics) = &node.meter {
+    if let Some(metrics) = &node.request_metrics {
         requests(metrics, &mut page);
     }
     process(&mut page);
@@ -88,7 +88,7 @@ fn cluster(node: &Node, page: &mut Page) {
         offline += u32::from(partition.leader.is_none());
         hosted += u32::from(partition.replicas.contains(&me));
         // If this node is isolated, other nodes may lead and count these partitions.
-        if partition.leader == Some(me) && !node.quorum.is_cut_off() {
+        if partition.leader == Some(me) && !node.quorum.is_isolated() {
             led += 1;
             under_replicated +=
                 u32::from(partition.replicas.iter().any(|id| partition.misses(*id)));
@@ -154,7 +154,7 @@ fn partitions(node: &Node, page: &mut Page) {
         }
         let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
         let (Some(known), Ok(offsets)) =
-            (known.filter(|known| known.leader == Some(me)), partition.marks(None))
+            (known.filter(|known| known.leader == Some(me)), partition.offsets(None))
         else {
             continue;
         };
@@ -384,7 +384,7 @@ fn count_without_offset(image: &ClusterImage, committed: &[(TopicPartition, i64)
 /// Returns whether this node is in a partition's ISR. An isolated node cannot know.
 fn is_in_sync(node: &Node, image: &ClusterImage, tp: &TopicPartition) -> bool {
     let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
-    !node.quorum.is_cut_off() && known.is_some_and(|known| known.isr.contains(&node.id()))
+    !node.quorum.is_isolated() && known.is_some_and(|known| known.isr.contains(&node.id()))
 }
 
 /// Returns the lag of a committed offset in this node's replica.
@@ -392,7 +392,7 @@ fn is_in_sync(node: &Node, image: &ClusterImage, tp: &TopicPartition) -> bool {
 /// The lag of an offset past the end is unknown. A follower's high watermark may trail a valid
 /// offset, but its log end may not.
 fn lag_of(node: &Node, tp: &TopicPartition, offset: i64) -> Option<i64> {
-    let offsets = node.partition(tp)?.marks_of_any(None).ok()?;
+    let offsets = node.partition(tp)?.local_offsets(None).ok()?;
     if offset > offsets.log_end.get() {
         return None;
     }

@@ -142,7 +142,11 @@ impl Endpoints {
     /// Why clients should use another node, or why a rolling restart should wait.
     fn unready_reason(&self) -> Option<&'static str> {
         let node = &self.node;
-        if !node.meter.as_ref().is_some_and(|meter| meter.has_joined.load(Ordering::Relaxed)) {
+        if !node
+            .request_metrics
+            .as_ref()
+            .is_some_and(|request_metrics| request_metrics.has_joined.load(Ordering::Relaxed))
+        {
             return Some("the node has not joined its cluster yet");
         }
         let image = node.image();
@@ -150,7 +154,7 @@ impl Endpoints {
             DiskState::Full => Some("the disk is full"),
             DiskState::Unwritable => Some("the data directory is not writable"),
             DiskState::Failing => Some("the disk failed"),
-            _ if node.quorum.is_cut_off() => {
+            _ if node.quorum.is_isolated() => {
                 Some("the node is isolated from the controller, or cannot apply metadata")
             }
             _ if !image.broker(node.id()).is_some_and(Broker::is_active) => {

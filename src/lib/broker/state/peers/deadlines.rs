@@ -127,7 +127,7 @@ impl Peers {
 fn stalled((peer, class, api): LinkKey) -> Incident {
     let purpose = match class {
         PeerConnectionClass::Raft => "Raft messages",
-        PeerConnectionClass::Beat => "heartbeats",
+        PeerConnectionClass::Heartbeat => "heartbeats",
         PeerConnectionClass::Control => "control requests",
         PeerConnectionClass::Forward => "forwarded requests",
         PeerConnectionClass::Fetch => "replica fetches",

@@ -262,7 +262,7 @@ impl Peers {
     }
 
     /// Subscribes to the reachability of the peers.
-    pub fn reach(&self) -> watch::Receiver<Reachability> {
+    pub fn watch_reachability(&self) -> watch::Receiver<Reachability> {
         self.reach.subscribe()
     }
 
@@ -291,7 +291,7 @@ impl Peers {
     }
 
     /// Records that a peer has connected and authenticated, which proves that it is alive.
-    pub fn heard(&self, id: BrokerId) {
+    pub fn record_contact(&self, id: BrokerId) {
         self.set_reach(|reach| reach.dead.remove(&id));
         if let Some(known) = self.known().get(&id) {
             known.called.notify_one();
@@ -456,7 +456,7 @@ impl Peers {
     ///
     /// Clients can notice a dying process before the persistent connection does. Such a process no
     /// longer responds to pings.
-    pub async fn may_live(self: &Arc<Self>, id: BrokerId) -> bool {
+    pub async fn may_be_alive(self: &Arc<Self>, id: BrokerId) -> bool {
         let result = tokio::time::timeout(
             PING_TIMEOUT,
             self.call(id, PeerConnectionClass::Ping, PING_VERSION, &ApiVersionsRequest::default()),
@@ -505,7 +505,7 @@ impl Peers {
     }
 
     /// Describes why the persistent connection to a peer is down, or returns `None` if it is up.
-    pub fn trouble(&self, id: BrokerId) -> Option<String> {
+    pub fn connection_error(&self, id: BrokerId) -> Option<String> {
         let why = match self.known().get(&id) {
             Some(known) => {
                 known.last_error.clone().unwrap_or_else(|| PeerError::TimedOut.to_string())
@@ -562,7 +562,7 @@ impl Peers {
                 Err(error) if error.is_connection_refused() => {
                     self.set_reach(|reach| reach.dead.insert(to))
                 }
-                Err(PeerError::Refused(why)) => on_rejected(&address, why),
+                Err(PeerError::Rejected(why)) => on_rejected(&address, why),
                 Err(_) => (),
             }
 

@@ -96,7 +96,7 @@ impl Partition {
     }
 
     /// Waits until no other request is flushing this partition.
-    pub async fn flush_turn(&self) -> tokio::sync::MutexGuard<'_, ()> {
+    pub async fn lock_flush(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.flushing.lock().await
     }
 

@@ -36,7 +36,7 @@ impl Partition {
             Err(ReadError::Damaged { .. } | ReadError::OutOfRange { .. }) => Ok(None),
             read => read,
         };
-        let Some(slice) = self.look_up(read)? else { return Ok(Bytes::new()) };
+        let Some(slice) = self.with_uncached_log(read)? else { return Ok(Bytes::new()) };
         let bytes = slice.to_vec().map_err(ReadError::from)?;
         Ok(bytes.into())
     }

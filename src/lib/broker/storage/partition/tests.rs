@@ -78,7 +78,9 @@ async fn a_panic_under_the_lock_releases_waiting_requests_at_once() {
 async fn a_panic_under_the_lock_takes_the_partition_offline() {
     let dir = tempfile::tempdir().expect("temp dir");
     let partition = leader(dir.path());
-    partition.gather(&batch(&[&[0; 8192]], NOW.0), Acks::Leader, TICK, NOW).expect("append");
+    partition
+        .append_buffered(&batch(&[&[0; 8192]], NOW.0), Acks::Leader, TICK, NOW)
+        .expect("append");
     panic_under_lock(&partition);
     assert!(
         matches!(partition.publish(), Err(AppendError::Poisoned)),
@@ -89,8 +91,8 @@ async fn a_panic_under_the_lock_takes_the_partition_offline() {
         Err(WriteError::Gone)
     ));
     assert!(matches!(partition.read_copy(offset(0), 1), Err(PartitionReadError::Gone)));
-    assert!(matches!(partition.marks(None), Err(PartitionReadError::Gone)));
-    assert_eq!((partition.leader(), partition.ring(TICK)), (None, None));
+    assert!(matches!(partition.offsets(None), Err(PartitionReadError::Gone)));
+    assert_eq!((partition.leader(), partition.handle_timeout(TICK)), (None, None));
     assert!(!partition.flush_all(NOW));
     assert!(partition.take_log().is_none(), "the log must not be closed as clean");
     assert_eq!(
@@ -126,7 +128,7 @@ fn catch_up(partition: &Partition) {
         id: follower,
         broker_epoch: None,
         log_start: None,
-        look: ReadPhase::First { at: TICK },
+        phase: ReadPhase::First { at: TICK },
     });
     let isolation = Isolation::Uncommitted;
     let source = ReadFrom::Disk;
@@ -185,7 +187,7 @@ async fn a_partition_is_active_while_a_follower_lags_or_is_dead() {
     assert!(!becomes_idle(&partition));
     catch_up(&partition);
     assert!(becomes_idle(&partition));
-    partition.died(TICK, BrokerId::new(2).expect("valid id"));
+    partition.handle_broker_exit(TICK, BrokerId::new(2).expect("valid id"));
     assert!(!becomes_idle(&partition));
 }
 

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::partition::{Activity, PartitionSet, ReplicaOffsets};
 use crate::broker::telemetry::notices::{Notice, Notices};
-use crate::log::{Checkpoint, DataFolder, FolderError, Offsets, Shutdown};
+use crate::log::{Checkpoint, DataDir, DataDirError, Offsets, Shutdown};
 use crate::os::is_disk_full;
 use crate::types::{Offset, TopicName, TopicPartition};
 
@@ -62,7 +62,7 @@ impl CheckpointedOffsets {
 
 /// Maintains the checkpoint files. A file is rewritten only if one of its offsets has changed.
 pub(super) struct Checkpoints {
-    dir: Arc<DataFolder>,
+    dir: Arc<DataDir>,
     activity: Arc<Activity>,
     /// Held while files are written.
     state: Mutex<State>,
@@ -114,7 +114,7 @@ impl FileContents {
 }
 
 impl Checkpoints {
-    pub(super) fn new(dir: Arc<DataFolder>, activity: Arc<Activity>) -> Checkpoints {
+    pub(super) fn new(dir: Arc<DataDir>, activity: Arc<Activity>) -> Checkpoints {
         Checkpoints { dir, activity, state: Mutex::default(), deleted: Mutex::default() }
     }
 
@@ -124,9 +124,9 @@ impl Checkpoints {
 
     /// Reads the previous run's checkpoints. A malformed file is logged and replaced by an empty
     /// one.
-    pub(super) fn read(&self, notices: &Notices) -> Result<CheckpointedOffsets, FolderError> {
+    pub(super) fn read(&self, notices: &Notices) -> Result<CheckpointedOffsets, DataDirError> {
         let read = |which| match self.dir.read_checkpoint(which) {
-            Err(error @ FolderError::Malformed { .. }) => {
+            Err(error @ DataDirError::Malformed { .. }) => {
                 notices.log_once(&Notice::InvalidCheckpoint(error));
                 self.dir.write_checkpoint(which, &Offsets::new())?;
                 Ok(Offsets::new())
@@ -149,7 +149,7 @@ impl Checkpoints {
         &self,
         checkpointed: &mut CheckpointedOffsets,
         scan: &DirectoryScan,
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         for (which, offsets) in [
             (Checkpoint::RecoveryPoint, &mut checkpointed.recovery_points),
             (Checkpoint::LogStart, &mut checkpointed.starts),
@@ -174,14 +174,14 @@ impl Checkpoints {
         &self,
         checkpointed: &mut CheckpointedOffsets,
         scan: &DirectoryScan,
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         let mut state = self.state();
         // A clean shutdown has written the checkpoint.
         if checkpointed.shutdown != Shutdown::Clean {
             for tp in &scan.present {
                 let marker = state.start_markers.find(&self.dir, tp);
                 let marker = marker
-                    .map_err(|source| FolderError::Io { path: self.dir.partition(tp), source })?;
+                    .map_err(|source| DataDirError::Io { path: self.dir.partition(tp), source })?;
                 if let Some(marked) = marker {
                     let start = checkpointed.starts.entry(tp.clone()).or_insert(marked);
                     *start = marked.max(*start);
@@ -218,7 +218,7 @@ impl Checkpoints {
     }
 
     /// Writes all files whose contents have changed.
-    pub(super) fn write(&self, table: &Arc<Table>) -> Result<(), FolderError> {
+    pub(super) fn write(&self, table: &Arc<Table>) -> Result<(), DataDirError> {
         self.write_changed(table, &FILES)
     }
 
@@ -228,7 +228,7 @@ impl Checkpoints {
     ///
     /// If this fails because the disk is full, the log start offsets have still been stored, as
     /// marker files.
-    pub(super) fn write_offsets(&self, table: &Arc<Table>) -> Result<(), FolderError> {
+    pub(super) fn write_offsets(&self, table: &Arc<Table>) -> Result<(), DataDirError> {
         self.write_changed(table, &[Checkpoint::LogStart, Checkpoint::HighWatermark])
     }
 
@@ -236,7 +236,7 @@ impl Checkpoints {
         &self,
         table: &Arc<Table>,
         selected: &[Checkpoint],
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         let state = &mut *self.state();
         if state.is_closed {
             return Ok(());
@@ -259,7 +259,7 @@ impl Checkpoints {
                     state.stored_starts.clone_from(&file.offsets);
                     state.start_markers.clear(&self.dir);
                 }
-                (Checkpoint::LogStart, Err(FolderError::Io { path, source }))
+                (Checkpoint::LogStart, Err(DataDirError::Io { path, source }))
                     if is_disk_full(&source) =>
                 {
                     let stored =
@@ -269,7 +269,7 @@ impl Checkpoints {
                             "cannot store a log start offset on the full disk: {error}"
                         ))
                     })?;
-                    return Err(FolderError::Io { path, source });
+                    return Err(DataDirError::Io { path, source });
                 }
                 (_, written) => written?,
             }
@@ -311,8 +311,8 @@ impl Checkpoints {
         }
     }
 
-    fn error(&self, message: String) -> FolderError {
-        FolderError::Io { path: self.dir.path().to_owned(), source: io::Error::other(message) }
+    fn error(&self, message: String) -> DataDirError {
+        DataDirError::Io { path: self.dir.path().to_owned(), source: io::Error::other(message) }
     }
 
     /// Records that a log of this topic was removed.
@@ -327,7 +327,7 @@ impl Checkpoints {
         &self,
         mut topics: impl Iterator<Item = &'a TopicName>,
         table: &Arc<Table>,
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         let mut deleted = self.deleted.locked();
         if topics.any(|topic| deleted.contains(topic)) || deleted.len() > DELETED_MAX {
             self.write(table)?;
@@ -346,7 +346,7 @@ impl Checkpoints {
     pub(super) fn write_last(
         &self,
         closed: &[(TopicPartition, ReplicaOffsets)],
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         let state = &mut *self.state();
         state.files = Default::default();
         for (which, unopened) in FILES.into_iter().zip(&state.unopened) {

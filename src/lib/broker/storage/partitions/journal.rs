@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::broker::error::PartitionsError;
 use crate::broker::storage::partition::SyncQueue;
-use crate::log::{FolderError, Journal, Log, Shutdown};
+use crate::log::{DataDirError, Journal, Log, Shutdown};
 use crate::types::{Offset, TopicPartition};
 
 use super::Partitions;
@@ -25,7 +25,7 @@ impl Partitions {
     pub(super) fn withdraw_from_journal(
         &self,
         partitions: impl Iterator<Item = TopicPartition>,
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         let partitions: Vec<_> = partitions.collect();
         self.journal().truncate(&partitions, Offset::ZERO).map_err(|error| self.dir_error(error))
     }
@@ -64,12 +64,12 @@ impl Partitions {
     }
 
     /// Removes the journal at shutdown, once the logs are synced.
-    pub(super) fn remove_journal(&self) -> Result<(), FolderError> {
+    pub(super) fn remove_journal(&self) -> Result<(), DataDirError> {
         self.journal().shut_down().map_err(|error| self.dir_error(error))
     }
 
-    fn dir_error(&self, source: std::io::Error) -> FolderError {
-        FolderError::Io { path: self.shared.dir.path().to_owned(), source }
+    fn dir_error(&self, source: std::io::Error) -> DataDirError {
+        DataDirError::Io { path: self.shared.dir.path().to_owned(), source }
     }
 }
 

@@ -8,8 +8,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
 
-use crate::log::{DataFolder, Offsets};
-use crate::os::sync_folder;
+use crate::log::{DataDir, Offsets};
+use crate::os::sync_dir;
 use crate::types::{Offset, TopicPartition};
 
 const PREFIX: &str = "klog-log-start-";
@@ -22,7 +22,7 @@ impl StartMarkers {
     /// Returns the offset of the partition's marker, if an earlier run left one.
     pub(super) fn find(
         &mut self,
-        data: &DataFolder,
+        data: &DataDir,
         tp: &TopicPartition,
     ) -> io::Result<Option<Offset>> {
         for entry in fs::read_dir(data.partition(tp))? {
@@ -41,7 +41,7 @@ impl StartMarkers {
     /// them and returns the first error.
     pub(super) fn write(
         &mut self,
-        data: &DataFolder,
+        data: &DataDir,
         starts: &Offsets,
         checkpointed: &Offsets,
     ) -> io::Result<()> {
@@ -64,14 +64,14 @@ impl StartMarkers {
                 continue;
             }
             self.0.insert(tp.clone(), *start);
-            let synced = sync_folder(&data.partition(tp));
+            let synced = sync_dir(&data.partition(tp));
             result = result.and(synced);
         }
         result
     }
 
     /// Removes the markers. One that cannot be removed is kept for the next call.
-    pub(super) fn clear(&mut self, data: &DataFolder) {
+    pub(super) fn clear(&mut self, data: &DataDir) {
         for (tp, start) in std::mem::take(&mut self.0) {
             let removed = fs::remove_file(path(data, &tp, start));
             if removed.is_err_and(|error| error.kind() != io::ErrorKind::NotFound) {
@@ -81,6 +81,6 @@ impl StartMarkers {
     }
 }
 
-fn path(data: &DataFolder, tp: &TopicPartition, start: Offset) -> PathBuf {
+fn path(data: &DataDir, tp: &TopicPartition, start: Offset) -> PathBuf {
     data.partition(tp).join(format!("{PREFIX}{start}"))
 }

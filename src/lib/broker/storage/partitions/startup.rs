@@ -10,7 +10,7 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::controller::ClusterImage;
 use crate::log::{
-    Checkpoint, FolderError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside,
+    Checkpoint, DataDirError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside,
 };
 use crate::types::files::DIVERGED_QUORUM;
 use crate::types::{BrokerId, Clock, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -68,14 +68,14 @@ impl Partitions {
                 .is_some_and(|topic| found.topic_id.is_none_or(|id| id == topic.id));
             let is_assigned = is_current_topic && self.is_assigned(image, &found.tp);
             if is_recovering && (!is_assigned || self.has_better_replica(image, &found.tp)) {
-                self.rename_as_stray(&found.folder)?;
+                self.rename_as_stray(&found.dir)?;
             } else if is_assigned {
                 scan.present.insert(found.tp);
             } else if UnassignedDirectory::of(&found, image, checkpointed, removed).was_deleted() {
-                let removal = Removal::of_partition(&found.folder)?;
+                let removal = Removal::of_partition(&found.dir)?;
                 self.remove_later([removal]);
             } else {
-                self.rename_as_stray(&found.folder)?;
+                self.rename_as_stray(&found.dir)?;
             }
         }
         Ok(scan)
@@ -154,8 +154,8 @@ impl Partitions {
 
     /// Renames a directory as a stray, and logs that.
     pub(super) fn rename_as_stray(&self, dir: &std::path::Path) -> Result<(), LogError> {
-        let folder = set_stray_aside(dir)?;
-        self.shared.notices.log_once(&Notice::StrayDirectory { folder });
+        let dir = set_stray_aside(dir)?;
+        self.shared.notices.log_once(&Notice::StrayDirectory { dir });
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl Partitions {
     pub(super) fn fix_invalid_starts(
         &self,
         checkpointed: &CheckpointedOffsets,
-    ) -> Result<(), FolderError> {
+    ) -> Result<(), DataDirError> {
         let mut starts = checkpointed.starts.clone();
         for partition in self.table().partitions() {
             if let (Some(checkpointed), Some(start)) =
@@ -173,7 +173,7 @@ impl Partitions {
                 && start < *checkpointed
             {
                 self.shared.notices.log_once(&Notice::InvalidLogStart {
-                    folder: self.shared.dir.partition(partition.tp()),
+                    dir: self.shared.dir.partition(partition.tp()),
                     noted: *checkpointed,
                     start,
                 });
@@ -216,9 +216,9 @@ impl Partitions {
                 .partition(tp.partition)
                 .is_some_and(|partition| partition.replicas.len() == 1);
             self.shared.notices.log_once(&if is_only_copy {
-                Notice::RecordsLost { folder: dir, end, committed }
+                Notice::RecordsLost { dir, end, committed }
             } else {
-                Notice::LogIncomplete { folder: dir, end, committed }
+                Notice::LogIncomplete { dir, end, committed }
             });
             if end < checkpointed.durable_end(tp) || scan.missing.contains(tp) {
                 short.push((topic.id, tp.partition));
@@ -355,7 +355,7 @@ mod tests {
     use super::*;
     use crate::config::{Layers, Settings};
     use crate::controller::{Partition, Record};
-    use crate::log::DataFolder;
+    use crate::log::DataDir;
     use crate::types::SystemClock;
 
     #[test]
@@ -394,8 +394,7 @@ mod tests {
             clock: &clock,
         };
         let data = tempfile::tempdir().expect("a directory");
-        let partitions =
-            Partitions::new(me, Arc::new(DataFolder::open(data.path()).expect("opens")));
+        let partitions = Partitions::new(me, Arc::new(DataDir::open(data.path()).expect("opens")));
         partitions.open(&target(&before), &Deletions::default()).expect("opens");
         partitions.quarantine_unknown_topics(&snapshot, &clock);
         partitions.follow(&target(&snapshot)).expect("follows");

@@ -45,7 +45,7 @@ fn with_target<R>(image: &ClusterImage, then: impl FnOnce(&ReconcileTarget<'_>) 
 
 /// Opens the partitions in `dir`, as a starting node does.
 fn start(dir: &std::path::Path, image: &ClusterImage) -> Partitions {
-    let partitions = Partitions::new(me(), Arc::new(DataFolder::open(dir).expect("a directory")));
+    let partitions = Partitions::new(me(), Arc::new(DataDir::open(dir).expect("a directory")));
     with_target(image, |target| partitions.open(target, &Deletions::default())).expect("opens");
     partitions
 }
@@ -124,7 +124,10 @@ fn topic_recreated_during_downtime_starts_at_offset_zero() {
 fn recreated_topic_keeps_its_records_after_a_crash() {
     for looks in 1..=2 {
         let (dir, mut image, partitions) = trimmed();
-        partitions.checkpoint().and_then(|()| partitions.checkpoint_marks()).expect("checkpoints");
+        partitions
+            .checkpoint()
+            .and_then(|()| partitions.checkpoint_watermarks())
+            .expect("checkpoints");
         image.apply(&Record::RemoveTopic { id: id(1) });
         if looks == 2 {
             with_target(&image, |target| partitions.follow(target)).expect("follows");
@@ -140,7 +143,7 @@ fn recreated_topic_keeps_its_records_after_a_crash() {
 #[test]
 fn crash_between_deletion_and_recreation_reports_no_loss() {
     let (dir, mut image, partitions) = filled();
-    partitions.checkpoint_marks().expect("checkpoints");
+    partitions.checkpoint_watermarks().expect("checkpoints");
     image.apply(&Record::RemoveTopic { id: id(1) });
     with_target(&image, |target| partitions.follow(target)).expect("follows");
     drop(partitions);
@@ -216,9 +219,9 @@ fn leadership_survives_isolation() {
     let log = CoordinatorLog::new(partition(&partitions), LeaderEpoch::ZERO);
     let looks = || (log.is_active(), log.is_current());
     assert_eq!(looks(), (true, true));
-    partitions.cut_off(Tick::from_ms(1), true);
+    partitions.set_isolated(Tick::from_ms(1), true);
     assert_eq!(looks(), (false, true));
-    partitions.cut_off(Tick::from_ms(2), false);
+    partitions.set_isolated(Tick::from_ms(2), false);
     assert_eq!(looks(), (true, true));
     partition(&partitions).take_log();
     assert_eq!(looks(), (false, false));
@@ -385,7 +388,7 @@ fn directory_without_an_id_is_not_adopted_by_a_topic_created_during_downtime() {
         std::fs::write(dir.path().join("t-0/partition.metadata"), "").expect("empties");
         recreate_topic(&mut image);
         let partitions =
-            Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+            Partitions::new(me(), Arc::new(DataDir::open(dir.path()).expect("a directory")));
         with_target(&image, |target| partitions.open(target, &first_topic_deleted(is_missed)))
             .expect("opens");
         assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end));
@@ -417,14 +420,14 @@ fn follower_checkpoints_its_new_start_offset_before_fetching() {
     with_target(&image, |target| partitions.follow(target)).expect("follows");
     let follower = partition(&partitions);
     let offset = |at| Offset::new(at).expect("not negative");
-    let (fetch, _) = follower.copy_ask().expect("it follows");
-    let copied = follower.copied(
+    let (fetch, _) = follower.next_fetch().expect("it follows");
+    let copied = follower.apply_fetch_response(
         &fetch,
         LeaderFetchResult::Range { start: offset(15), end: offset(30) },
         clock.tick(),
         clock.wall(),
     );
-    assert_eq!(copied.expect("restarts the log"), FetcherAction::NoteStart);
+    assert_eq!(copied.expect("restarts the log"), FetcherAction::CheckpointLogStart);
 }
 
 /// If the last leader reported lost records, the partition would wait for an unclean election.
@@ -434,7 +437,7 @@ fn unflushed_log_emptied_by_a_power_failure_is_not_reported_as_incomplete() {
         [(true, true, 0), (true, false, 1), (false, true, 1)]
     {
         let (dir, image, partitions) = filled();
-        partitions.checkpoint_marks().expect("checkpoints");
+        partitions.checkpoint_watermarks().expect("checkpoints");
         drop(partitions);
         if is_power_failure {
             std::fs::remove_file(dir.path().join("klog-boot")).expect("removes");
@@ -444,7 +447,7 @@ fn unflushed_log_emptied_by_a_power_failure_is_not_reported_as_incomplete() {
             std::fs::create_dir(dir.path().join("t-0")).expect("creates");
         }
         let partitions =
-            Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+            Partitions::new(me(), Arc::new(DataDir::open(dir.path()).expect("a directory")));
         assert_eq!(
             with_target(&image, |wanted| partitions.open(wanted, &Deletions::default()))
                 .expect("opens")
@@ -465,7 +468,7 @@ fn directory_with_another_topic_id_is_deleted_only_if_that_topic_was_deleted() {
         drop(partitions);
         recreate_topic(&mut image);
         let partitions =
-            Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+            Partitions::new(me(), Arc::new(DataDir::open(dir.path()).expect("a directory")));
         with_target(&image, |target| partitions.open(target, &removed)).expect("opens");
         assert_eq!(
             partitions.notices().take().iter().any(|notice| notice.contains("-stray")),
@@ -482,7 +485,7 @@ fn copy_under_another_name_survives_topic_deletion() {
     std::fs::rename(dir.path().join("t-0"), dir.path().join("t-0.bak-20261231")).expect("renames");
     recreate_topic(&mut image);
     let partitions =
-        Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+        Partitions::new(me(), Arc::new(DataDir::open(dir.path()).expect("a directory")));
     with_target(&image, |target| partitions.open(target, &first_topic_deleted(false)))
         .expect("opens");
     assert!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")));

@@ -45,7 +45,7 @@ impl Leaders {
     /// Hands a partition to its leader's fetcher, if this replica is a follower. Call whenever the
     /// leader or its epoch may have changed.
     pub fn follow(&self, partition: &Arc<Partition>) {
-        let Some((fetch, _)) = partition.copy_ask() else { return };
+        let Some((fetch, _)) = partition.next_fetch() else { return };
         let mut inboxes = self.inboxes.locked();
         if !inboxes.contains_key(&fetch.leader) {
             self.added.notify_one();

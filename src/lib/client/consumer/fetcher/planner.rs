@@ -114,7 +114,7 @@ impl Fetcher {
             state.add(tp, Position::Earliest);
         }
         state.discard_stale();
-        state.emit(Event::Remade(recreated));
+        state.emit(Event::TopicRecreated(recreated));
         self.shared.wake_fetcher.notify_one();
         self.shared.wake_caller.notify_one();
     }

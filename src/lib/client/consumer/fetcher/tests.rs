@@ -392,7 +392,7 @@ fn fetch_size_is_below_the_response_limit() {
     let config = ConsumerConfig { fetch_bytes_max: i32::MAX, ..ConsumerConfig::default() };
     let max_bytes =
         request(&config, FetchSession::default().next_request(std::iter::empty())).max_bytes;
-    assert!(usize::try_from(max_bytes).is_ok_and(|bytes| bytes < limits::ANSWER_BYTES_MAX));
+    assert!(usize::try_from(max_bytes).is_ok_and(|bytes| bytes < limits::RESPONSE_BYTES_MAX));
 }
 
 /// Only the leader can tell whether a position is out of range or truncated, and it may accept

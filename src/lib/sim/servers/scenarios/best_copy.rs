@@ -16,7 +16,7 @@ use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
-    MARGIN, PATIENCE, SESSION, TOPIC, create_known_topic, leader_known_to, node, replica,
+    MARGIN, SESSION, TOPIC, WAIT_TIMEOUT, create_known_topic, leader_known_to, node, replica,
     short_session, until,
 };
 use super::{check, controller_and_others};
@@ -32,7 +32,7 @@ async fn wait_for_leader(world: &World, observer: Machine, leader: Machine) {
     let leads = || {
         world.nodes.serving(observer).is_some() && leader_known_to(world, observer) == Some(leader)
     };
-    until("the replica leads", PATIENCE, leads).await;
+    until("the replica leads", WAIT_TIMEOUT, leads).await;
 }
 
 /// The followers form a majority, and find the leader dead, before they have admitted their loss.

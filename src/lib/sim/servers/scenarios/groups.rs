@@ -19,8 +19,8 @@ use crate::wire::error::ErrorCode;
 use super::check;
 use super::requests::{GROUP_KEY, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
-    Attempts, MARGIN, PATIENCE, SESSION, TOPIC, assert_within, create_known_topic, heal, isolate,
-    short_session,
+    Attempts, MARGIN, SESSION, TOPIC, WAIT_TIMEOUT, assert_within, create_known_topic, heal,
+    isolate, short_session,
 };
 
 const GROUP: &str = "readers";
@@ -142,7 +142,7 @@ async fn loaded_coordinator() -> Machine {
 /// group proves that all earlier appends are settled.
 async fn settled_offset(world: &World) -> (Machine, Option<i64>) {
     let fetch = OffsetFetchRequest { group_id: GROUP.into(), topics: None, ..Default::default() };
-    let mut attempts = Attempts::new("a coordinator stores a commit", PATIENCE);
+    let mut attempts = Attempts::new("a coordinator stores a commit", WAIT_TIMEOUT);
     loop {
         for machine in world.plan.nodes() {
             let Ok(client) = RawClient::try_connect(machine).await else { continue };

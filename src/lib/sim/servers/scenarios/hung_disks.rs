@@ -16,8 +16,8 @@ use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
-    Attempts, MARGIN, PATIENCE, SESSION, TOPIC, assert_within, create_known_topic, leader_known_to,
-    node, short_session, until, wait_for_log,
+    Attempts, MARGIN, SESSION, TOPIC, WAIT_TIMEOUT, assert_within, create_known_topic,
+    leader_known_to, node, short_session, until, wait_for_log,
 };
 use super::{check, controller_and_others, create_topic};
 
@@ -47,7 +47,7 @@ fn controller_with_a_hung_disk_does_not_take_other_nodes_down() {
         let healthy = BTreeSet::from_iter(others.iter().copied());
         until("the node leaves the ISR", session, || isr().as_ref() == Some(&healthy)).await;
         assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "a").await, ErrorCode::None);
-        wait_for_brokers(&client, &others, PATIENCE).await;
+        wait_for_brokers(&client, &others, WAIT_TIMEOUT).await;
         // The node notices the stall after one session, and then lets its session expire.
         assert_within(hung_at, 2 * session);
 
@@ -94,7 +94,7 @@ fn leader_with_unapplied_metadata_reports_no_offset_as_past_the_end() {
         leader.change(|state| state.is_disk_hung = true);
         create_topic(&world, "new", &[&[controller, leader]]).await;
         sleep(MARGIN).await;
-        assert!(!node(&world, leader).quorum.is_cut_off());
+        assert!(!node(&world, leader).quorum.is_isolated());
         assert_eq!(error_past_the_end().await, ErrorCode::NotLeaderOrFollower);
     });
 }

@@ -18,7 +18,7 @@ use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
-    Attempts, MARGIN, PATIENCE, SESSION, assert_within, create_known_topic, heal, isolate,
+    Attempts, MARGIN, SESSION, WAIT_TIMEOUT, assert_within, create_known_topic, heal, isolate,
     leader_known_to, node, replica, short_session, until, wait_until_replicated,
 };
 use super::{check, controller_and_others};
@@ -91,7 +91,7 @@ async fn check_replaced_leader(world: Arc<World>, peers_crash: bool) {
     isolate(&world, leader);
     let has_moved = || leader_known_to(&world, controller) == Some(controller);
     until("another node leads", SESSION + MARGIN, has_moved).await;
-    until("the node is isolated", MARGIN, || node(&world, leader).quorum.is_cut_off()).await;
+    until("the node is isolated", MARGIN, || node(&world, leader).quorum.is_isolated()).await;
     let successor = RawClient::connect(controller).await;
     assert_eq!(successor.produce(ACKS_ALL, NO_TIMEOUT_MS, "a").await, ErrorCode::None);
 
@@ -109,7 +109,7 @@ async fn check_replaced_leader(world: Arc<World>, peers_crash: bool) {
     assert_eq!(ErrorCode::from(fetched.error_code), ErrorCode::NotLeaderOrFollower);
 
     leader.change(|state| state.is_disk_hung = false);
-    until("the isolation ends", SESSION, || !node(&world, leader).quorum.is_cut_off()).await;
+    until("the isolation ends", SESSION, || !node(&world, leader).quorum.is_isolated()).await;
 }
 
 /// A consumer stays with its preferred replica for minutes unless it gets an error.
@@ -153,7 +153,7 @@ fn isolated_node_does_not_apply_retention() {
         isolate(&world, leader);
         let isolated = node(&world, leader);
         let is_stale =
-            || isolated.quorum.is_cut_off() && !isolated.controller_client.is_up_to_date();
+            || isolated.quorum.is_isolated() && !isolated.controller_client.is_up_to_date();
         until("the node is no longer up to date", SESSION + MARGIN, is_stale).await;
         let partition = replica(&world, leader).expect("the node has a replica");
         let config = partition.with_log(|log| LogConfig::clone(log.config()));
@@ -168,7 +168,7 @@ fn isolated_node_does_not_apply_retention() {
         assert_eq!(start_offset(), Some(0));
 
         heal(&world, leader);
-        until("retention is applied again", PATIENCE, || start_offset() == Some(1)).await;
+        until("retention is applied again", WAIT_TIMEOUT, || start_offset() == Some(1)).await;
     });
 }
 

@@ -13,8 +13,8 @@ use crate::wire::error::ErrorCode;
 use super::check;
 use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
-    Attempts, MARGIN, PATIENCE, SESSION, create_known_topic, node, others, short_session, until,
-    wait_until_replicated,
+    Attempts, MARGIN, SESSION, WAIT_TIMEOUT, create_known_topic, node, others, short_session,
+    until, wait_until_replicated,
 };
 
 /// Without a quorum the ISR cannot change, so the leader must detect by itself that too few
@@ -87,7 +87,7 @@ async fn produce_until(client: &RawClient, value: &str, expected: ErrorCode) {
         ErrorCode::NotEnoughReplicas,
         ErrorCode::NotEnoughReplicasAfterAppend,
     ];
-    let mut attempts = Attempts::new("the expected result of a write", PATIENCE);
+    let mut attempts = Attempts::new("the expected result of a write", WAIT_TIMEOUT);
     loop {
         let code = client.produce(ACKS_ALL, 5_000, value).await;
         if code == expected {

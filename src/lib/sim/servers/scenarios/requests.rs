@@ -17,7 +17,7 @@ use crate::wire::codec::{Records, Wire as _};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
 
-use super::steps::{Attempts, PATIENCE, TOPIC};
+use super::steps::{Attempts, TOPIC, WAIT_TIMEOUT};
 
 pub const ACKS_ALL: i16 = -1;
 pub const ACKS_LEADER: i16 = 1;
@@ -51,12 +51,12 @@ impl RawClient {
         version: i16,
         request: &R,
     ) -> Result<R::Response, PeerError> {
-        timeout(PATIENCE, self.0.call(version, request)).await.expect("a response in time")
+        timeout(WAIT_TIMEOUT, self.0.call(version, request)).await.expect("a response in time")
     }
 
     /// Repeats a request until its response has no error.
     pub async fn call_until_ok<R: Request>(&self, version: i16, request: &R) -> R::Response {
-        let mut attempts = Attempts::new(R::KEY.name(), PATIENCE);
+        let mut attempts = Attempts::new(R::KEY.name(), WAIT_TIMEOUT);
         loop {
             let response = self.call(version, request).await;
             if response.first_error_code().is_none() {
@@ -116,7 +116,7 @@ impl RawClient {
             };
             for batch in split_batches(bytes) {
                 let batch = batch.expect("a whole batch");
-                for record in batch.unpack(1 << 20).expect("a small batch").records() {
+                for record in batch.decompress(1 << 20).expect("a small batch").records() {
                     let value = record.expect("a valid record").value.expect("not a tombstone");
                     values.push(String::from_utf8_lossy(value).into_owned());
                 }

@@ -29,7 +29,7 @@ use super::requests::{
     ACKS_ALL, NO_TIMEOUT_MS, RawClient, TRANSACTION_KEY, now_ms, produce_request,
 };
 use super::steps::{
-    Attempts, MARGIN, PATIENCE, TOPIC, assert_within, create_known_topic, node, others,
+    Attempts, MARGIN, TOPIC, WAIT_TIMEOUT, assert_within, create_known_topic, node, others,
     wait_for_log,
 };
 use super::{check, controller_and_others, create_topic};
@@ -71,7 +71,7 @@ fn replication_and_raft_resume_after_all_connections_fall_silent() {
 
         let requester = node(&world, follower);
         let committing = follower.spawn(async move {
-            let mut attempts = Attempts::new("the quorum commits again", PATIENCE);
+            let mut attempts = Attempts::new("the quorum commits again", WAIT_TIMEOUT);
             while requester.controller_client.create_on_demand(&["new"]).await.is_err() {
                 attempts.pause().await;
             }
@@ -82,10 +82,10 @@ fn replication_and_raft_resume_after_all_connections_fall_silent() {
 
 #[test]
 fn request_on_a_silent_connection_fails_and_the_next_gets_a_new_one() {
-    use PeerConnectionClass::{Beat, Control, Fetch, Forward, Markers, Ping, Transactions};
+    use PeerConnectionClass::{Control, Fetch, Forward, Heartbeat, Markers, Ping, Transactions};
 
     const CLASSES: [PeerConnectionClass; 7] =
-        [Beat, Control, Forward, Fetch, Ping, Markers, Transactions];
+        [Heartbeat, Control, Forward, Fetch, Ping, Markers, Transactions];
     check(two_nodes, |world| async move {
         start(&world).await;
         let caller = node(&world, Machine(1));
@@ -327,7 +327,7 @@ async fn call_node_2(caller: Arc<Node>, class: PeerConnectionClass) -> Result<()
         let request = ApiVersionsRequest::default();
         caller.peers.call(id_of(Machine(2)), class, 0, &request).await.map(drop)
     });
-    timeout(PATIENCE, calling).await.expect("the request has a deadline").expect("no panic")
+    timeout(WAIT_TIMEOUT, calling).await.expect("the request has a deadline").expect("no panic")
 }
 
 /// Returns the open connections that `dialer` has made to `listener`.

@@ -19,7 +19,7 @@ pub const SESSION: Duration = Duration::from_secs(4);
 /// How long the nodes may take to act after a timeout has expired, or if none has to expire.
 pub const MARGIN: Duration = Duration::from_secs(2);
 /// The limit of a wait whose duration a script does not check.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Plan {

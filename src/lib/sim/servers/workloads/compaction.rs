@@ -96,7 +96,7 @@ fn state_of(batches: &Batches) -> BTreeMap<String, Option<String>> {
     let mut state = BTreeMap::new();
     for bytes in batches.values() {
         let batch = BatchView::first(bytes).expect("was parsed before");
-        let batch = batch.unpack(usize::MAX).expect("is not compressed");
+        let batch = batch.decompress(usize::MAX).expect("is not compressed");
         for record in batch.records() {
             let record = record.expect("a valid record");
             state.insert(text_of(record.key), record.value.map(|value| text_of(Some(value))));

@@ -298,7 +298,7 @@ mod tests {
                     .get(random.usize(..12))
                     .map_or(Some(value.as_bytes()), |v| *v),
                 headers: &[HeaderView { name: b"h", value: Some(b"\xff") }][..random.usize(..2)],
-                marks: LogOffsets::default(),
+                offsets: LogOffsets::default(),
                 index: 0,
             };
             let mut line = Vec::new();

@@ -90,7 +90,7 @@ fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> 
         key,
         value,
         headers: &[HeaderView { name: b"a", value: Some(b"b") }],
-        marks: LogOffsets::default(),
+        offsets: LogOffsets::default(),
         index: 0,
     }
 }

@@ -2,7 +2,7 @@
 
 use klog::client::{ErrorCode, LogDirInfo};
 use klog::types::TopicPartition;
-use klog::types::limits::DISK_ROOM_BYTES_MIN;
+use klog::types::limits::DISK_FREE_BYTES_MIN;
 use serde::Serialize;
 
 use super::observe::{BrokerState, Controller, Observation, Registrations, Visibility};
@@ -137,7 +137,7 @@ fn disks(observed: &Observation) -> (Status, String) {
     // A file system that reports no size is assumed to have space, as the broker does.
     let is_full = |dir: &&LogDirInfo| {
         dir.total_bytes > Some(0)
-            && dir.usable_bytes.is_some_and(|bytes| bytes.unsigned_abs() < DISK_ROOM_BYTES_MIN)
+            && dir.usable_bytes.is_some_and(|bytes| bytes.unsigned_abs() < DISK_FREE_BYTES_MIN)
     };
     let full = dirs.iter().filter(is_full);
     let mut problems: Vec<String> =

@@ -61,7 +61,7 @@ pub async fn hold(
     loop {
         let (changes, code) = tokio::select! {
             changes = watch.changes() => (changes, None),
-            _ = released.recv() => (watch.look(), Some(0)),
+            _ = released.recv() => (watch.poll(), Some(0)),
             signal = shutdown.next() => {
                 // Ctrl-C also reached the test process, which may need the cluster in its debugger
                 // or its teardown.
@@ -124,7 +124,7 @@ fn details(home: &Home, state: &ClusterState, warnings: Vec<String>) -> io::Resu
         }
     }
 
-    let directory = home.folder().to_string_lossy().into_owned();
+    let directory = home.dir().to_string_lossy().into_owned();
     let mut env = BTreeMap::new();
     for (name, value) in home.variables(state) {
         env.insert(name, value.to_string_lossy().into_owned());

@@ -335,7 +335,7 @@ impl Member<'_, '_> {
                 self.discard(&partitions, "its partition was lost");
                 self.reader.on_lost(&partitions, self.plan);
             }
-            Event::Remade(partitions) => {
+            Event::TopicRecreated(partitions) => {
                 self.discard(&partitions, "its topic was deleted");
                 self.reader.on_recreated(&partitions, self.plan)?;
             }

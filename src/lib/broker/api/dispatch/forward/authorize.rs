@@ -36,7 +36,7 @@ pub fn split_by_permission(
     frame: &Bytes,
 ) -> Result<AuthorizedParts, Close> {
     let all = |is_allowed| Ok(unsplit(frame, is_allowed));
-    let on_cluster = |operation| cx.has_right(operation, AclResource::Cluster);
+    let on_cluster = |operation| cx.is_authorized(operation, AclResource::Cluster);
     match responder.api {
         // Config values are checked even if the client has every permission.
         ApiKey::AlterConfigs => split(
@@ -49,12 +49,12 @@ pub fn split_by_permission(
             |r: &mut IncrementalAlterConfigsRequest| &mut r.resources,
             |resource| may_alter_configs(cx, resource),
         ),
-        _ if cx.inside || cx.node.authorizer.is_none() => all(true),
+        _ if cx.is_internal || cx.node.authorizer.is_none() => all(true),
         ApiKey::CreateTopics if on_cluster(Create) => all(true),
         ApiKey::CreateTopics => split(
             frame,
             |r: &mut CreateTopicsRequest| &mut r.topics,
-            |topic| cx.has_right(Create, AclResource::Topic(&topic.name)),
+            |topic| cx.is_authorized(Create, AclResource::Topic(&topic.name)),
         ),
         ApiKey::DeleteTopics if on_cluster(Delete) => all(true),
         ApiKey::DeleteTopics if responder.version < 6 => split(
@@ -68,7 +68,7 @@ pub fn split_by_permission(
         ApiKey::CreatePartitions => split(
             frame,
             |r: &mut CreatePartitionsRequest| &mut r.topics,
-            |topic| cx.has_right(Alter, AclResource::Topic(&topic.name)),
+            |topic| cx.is_authorized(Alter, AclResource::Topic(&topic.name)),
         ),
         ApiKey::AlterClientQuotas => all(on_cluster(AlterConfigs)),
         ApiKey::ListPartitionReassignments | ApiKey::DescribeQuorum => all(on_cluster(Describe)),
@@ -79,7 +79,7 @@ pub fn split_by_permission(
 /// Returns whether a resource of an AlterConfigs request may be forwarded.
 fn may_replace_configs(cx: &Context, resource: &k33_alter_configs::RequestResource) -> bool {
     let values = resource.configs.iter().map(|config| (&config.name, &config.value));
-    cx.has_right(AlterConfigs, config_resource(resource.resource_type, &resource.resource_name))
+    cx.is_authorized(AlterConfigs, config_resource(resource.resource_type, &resource.resource_name))
         && check_cordon(cx, resource.resource_type, &resource.resource_name, values).is_ok()
 }
 
@@ -91,7 +91,7 @@ fn may_alter_configs(
     let added =
         resource.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
     let values = added.map(|config| (&config.name, &config.value));
-    cx.has_right(AlterConfigs, config_resource(resource.resource_type, &resource.resource_name))
+    cx.is_authorized(AlterConfigs, config_resource(resource.resource_type, &resource.resource_name))
         && check_cordon(cx, resource.resource_type, &resource.resource_name, values).is_ok()
 }
 
@@ -102,13 +102,13 @@ fn may_delete(cx: &Context, requested: &RequestTopic) -> bool {
     }
     let image = cx.node.image();
     let Some(topic) = image.topic_by_id(requested.topic_id) else { return false };
-    cx.has_right(Delete, AclResource::Topic(topic.name.as_str()))
+    cx.is_authorized(Delete, AclResource::Topic(topic.name.as_str()))
 }
 
 /// Deletion by name also needs Describe, because its result reveals whether the topic exists.
 fn may_delete_by_name(cx: &Context, name: &str) -> bool {
     let topic = AclResource::Topic(name);
-    cx.has_right(Delete, topic) && cx.has_right(Describe, topic)
+    cx.is_authorized(Delete, topic) && cx.is_authorized(Describe, topic)
 }
 
 /// Allows or denies the whole request.
@@ -155,7 +155,7 @@ pub fn merge(
             combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
                 let hidden = all.topics.iter_mut().filter(|topic| {
                     topic.error_code == 0
-                        && !cx.has_right(DescribeConfigs, AclResource::Topic(&topic.name))
+                        && !cx.is_authorized(DescribeConfigs, AclResource::Topic(&topic.name))
                 });
                 for topic in hidden {
                     *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id);
