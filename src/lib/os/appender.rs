@@ -556,8 +556,8 @@ impl Appender {
         self.cut_tail_by(u64::MAX).map(drop)
     }
 
-    /// Like [`Appender::truncate_tail`], but frees only as much as is quick to free. Returns whether the
-    /// whole tail is gone.
+    /// Like [`Appender::truncate_tail`], but frees only as much as is quick to free. Returns
+    /// whether the whole tail is gone.
     pub fn shorten_tail(&mut self) -> io::Result<bool> {
         self.cut_tail_by(TAIL_STEP_BYTES)
     }

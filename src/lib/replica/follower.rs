@@ -78,12 +78,13 @@ pub struct FollowerLog {
 pub enum FollowerAction {
     /// Ignore the response, which is stale.
     Nothing,
-    /// Append the records, report [`super::Event::Appended`] and [`super::Event::LeaderOffsets`], and
-    /// fetch again.
+    /// Append the records, report [`super::Event::Appended`] and [`super::Event::LeaderOffsets`],
+    /// and fetch again.
     Append,
     /// Truncate the log to this offset, report [`super::Event::Truncated`], and fetch again.
     TruncateTo(Offset),
-    /// Empty the log, restart it at this offset, report [`super::Event::Truncated`], and fetch again.
+    /// Empty the log, restart it at this offset, report [`super::Event::Truncated`], and fetch
+    /// again.
     StartAt(Offset),
     /// Empty the log, keep its start offset, report [`super::Event::Truncated`], and fetch again.
     ///

@@ -49,8 +49,8 @@ pub enum RangeEvent {
         /// The new log end.
         end: Offset,
     },
-    /// A partition cannot be read, or its topic was recreated ([`ClientError::TopicRecreated`]). Its range
-    /// ends here.
+    /// A partition cannot be read, or its topic was recreated ([`ClientError::TopicRecreated`]).
+    /// Its range ends here.
     Failed {
         /// The partition.
         tp: TopicPartition,

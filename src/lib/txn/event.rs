@@ -40,8 +40,8 @@ pub struct TxnCoordinatorConfig {
 }
 
 impl Default for TxnCoordinatorConfig {
-    /// Kafka's defaults for the two Kafka configs. `pending_timeout_ms` has no counterpart: Kafka rejects
-    /// such a request at once, and its clients back off for 20 to 100 ms and retry.
+    /// Kafka's defaults for the two Kafka configs. `pending_timeout_ms` has no counterpart: Kafka
+    /// rejects such a request at once, and its clients back off for 20 to 100 ms and retry.
     fn default() -> TxnCoordinatorConfig {
         TxnCoordinatorConfig {
             timeout_ms_max: 900_000,

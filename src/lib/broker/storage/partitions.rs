@@ -845,8 +845,8 @@ impl Partitions {
         written
     }
 
-    /// Runs [`Partitions::checkpoint_watermarks`] on a blocking thread and returns its error. A failed
-    /// checkpoint is retried within seconds.
+    /// Runs [`Partitions::checkpoint_watermarks`] on a blocking thread and returns its error. A
+    /// failed checkpoint is retried within seconds.
     pub(crate) async fn checkpoint_offsets(&self) -> Option<DataDirError> {
         self.spawn_blocking("a checkpoint", Partitions::checkpoint_watermarks).await?.err()
     }

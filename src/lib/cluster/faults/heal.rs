@@ -11,7 +11,7 @@ use crate::types::BrokerId;
 /// Unlike [`Cluster::open`], this does not wait for a restart or decommission in another process to
 /// finish.
 pub async fn heal(home: &Home, ids: &[BrokerId]) -> Result<ClusterState, ClusterError> {
-    let lock = home.lock(LockScope::Faults).await?;
+    let lock = home.lock_scope(LockScope::Faults).await?;
     let state = Cluster::peek(home)?;
     let mut cluster = Cluster { home: home.clone(), state, lock };
     cluster.heal(ids)?;

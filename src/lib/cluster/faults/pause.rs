@@ -121,8 +121,8 @@ fn shut_down_client_sockets(process: &Process, client_ports: &[u16]) -> io::Resu
     Ok(())
 }
 
-/// Allows `klog cluster` commands to access this node's sockets, for [`Cluster::disconnect_clients`].
-/// Does nothing outside a local cluster's node.
+/// Allows `klog cluster` commands to access this node's sockets, for
+/// [`Cluster::disconnect_clients`]. Does nothing outside a local cluster's node.
 ///
 /// Under the Yama security module only an ancestor has that access by default, and each
 /// `klog cluster` command is a separate process.

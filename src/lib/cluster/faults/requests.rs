@@ -38,7 +38,7 @@ pub fn request_faults(home: &Home) -> Result<Vec<StoredFault>, ClusterError> {
 /// Adds a request fault, and returns when it is active on every running node. If a node fails to
 /// load it, it is removed again.
 pub async fn add_request_fault(home: &Home, spec: &FaultSpec) -> Result<StoredFault, ClusterError> {
-    let _lock = home.lock(LockScope::Faults).await?;
+    let _lock = home.lock_scope(LockScope::Faults).await?;
     let state = Cluster::peek(home)?;
     add(home, &state, spec, false).await
 }
@@ -46,7 +46,7 @@ pub async fn add_request_fault(home: &Home, spec: &FaultSpec) -> Result<StoredFa
 /// Removes the request faults with these ids, or all of them if `ids` is empty. Returns the removed
 /// ids. An unknown id removes nothing.
 pub async fn remove_request_faults(home: &Home, ids: &[u64]) -> Result<Vec<u64>, ClusterError> {
-    let _lock = home.lock(LockScope::Faults).await?;
+    let _lock = home.lock_scope(LockScope::Faults).await?;
     let state = Cluster::peek(home)?;
     let existing = store::ids(home.dir()).map_err(io_error_at(home.dir()))?;
     if let Some(id) = ids.iter().find(|id| !existing.contains(id)) {

@@ -49,8 +49,8 @@ pub struct MaintainedReplica {
 ///
 /// # Errors
 ///
-/// Returns [`ClusterError::WrongState`] or [`ClusterError::Isolated`] before it changes anything if a
-/// replica is down or isolated.
+/// Returns [`ClusterError::WrongState`] or [`ClusterError::Isolated`] before it changes anything if
+/// a replica is down or isolated.
 pub async fn maintain_logs(
     home: &Home,
     topic: &TopicInfo,

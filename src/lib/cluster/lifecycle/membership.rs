@@ -37,7 +37,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 /// A partition and its target replicas.
 pub type PlannedReassignment = (TopicPartition, Vec<BrokerId>);
 
-/// Records how far a drain or decommission has got, so that [`Cluster::cancel_reassignments`] can undo it.
+/// Records how far a drain or decommission has got, so that [`Cluster::cancel_reassignments`] can
+/// undo it.
 #[derive(Debug, Default)]
 pub struct DrainProgress {
     /// All reassignments that the drain has started or waited for.

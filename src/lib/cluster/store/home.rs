@@ -269,7 +269,7 @@ impl Home {
     /// Returns [`ClusterError::Unknown`] if the directory does not exist, and
     /// [`ClusterError::Busy`] after waiting for 45 seconds.
     pub async fn lock(&self) -> Result<ClusterLock, ClusterError> {
-        let lock = self.lock(LockScope::Everything).await?;
+        let lock = self.lock_scope(LockScope::Everything).await?;
         // A reset or restore may have been interrupted.
         let saved =
             self.read().ok().flatten().and_then(|state| state.data_root().map(Path::to_owned));
@@ -279,7 +279,7 @@ impl Home {
         Ok(lock)
     }
 
-    pub(in crate::cluster) async fn lock(
+    pub(in crate::cluster) async fn lock_scope(
         &self,
         scope: LockScope,
     ) -> Result<ClusterLock, ClusterError> {

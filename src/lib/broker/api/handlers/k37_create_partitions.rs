@@ -93,7 +93,7 @@ fn to_response(
     match result {
         Ok(_) => ResponseResult { name, ..ResponseResult::default() },
         // An earlier attempt of this request may have added the partitions.
-        Err(ControllerError::NoIncrease { now, asked: requested, .. })
+        Err(ControllerError::NoIncrease { now, requested, .. })
             if now == requested && cx.is_retry() =>
         {
             ResponseResult { name, ..ResponseResult::default() }
