@@ -6,7 +6,7 @@ use std::io;
 use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
 use super::security::CaUsedAsEndEntity;
-use super::socks::ProxyError;
+use super::socks::{ProxyError, ProxyFailure};
 
 /// Why a connection failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,10 @@ impl ConnectFailure {
     /// callers classify that.
     pub(crate) fn from_io(error: &io::Error) -> Option<ConnectFailure> {
         if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<ProxyError>()) {
-            return Some(error.cause);
+            return Some(match error.cause {
+                ProxyFailure::Unusable => ConnectFailure::Proxy,
+                ProxyFailure::TargetUnreachable => ConnectFailure::ProxyTarget,
+            });
         }
         if error.kind() == io::ErrorKind::ConnectionReset {
             return Some(ConnectFailure::Reset);
@@ -147,9 +150,12 @@ fn rejects_certificate(alert: AlertDescription) -> bool {
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::TcpListener;
+    use tokio_rustls::rustls::pki_types::CertificateDer;
+    use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
     use super::*;
     use crate::client::fake::FakeBroker;
+    use crate::client::security::tls::tests::{file, verify};
     use crate::client::{ClientConfig, ClientError, Connection, ErrorCode};
     use crate::wire::api::ApiKey;
 
@@ -208,5 +214,32 @@ mod tests {
             matches!(error, ClientError::Login { cause: Some(AuthFailure::Credentials), .. }),
             "{error:?}"
         );
+    }
+
+    #[test]
+    fn rejected_certificates_have_typed_causes() {
+        for (trusted, presented, host, problem, message) in [
+            ("ca", "old", "-", CertificateProblem::UnknownIssuer, "UnknownIssuer"),
+            (
+                "ca",
+                "self-signed",
+                "-",
+                CertificateProblem::SelfSigned,
+                "Other(OtherError(CaUsedAsEndEntity))",
+            ),
+            ("ca", "broker", "localhost", CertificateProblem::WrongName, "not valid for name"),
+            ("self-signed", "old-expired", "-", CertificateProblem::Expired, "certificate expired"),
+            ("ca", "client", "-", CertificateProblem::Other, "extended key usage"),
+        ] {
+            let certificate = CertificateDer::from_pem_file(file(presented)).expect("loads");
+            let error =
+                io::Error::other(verify(trusted, &certificate, host).expect_err("is rejected"));
+            assert_eq!(
+                ConnectFailure::from_io(&error),
+                Some(ConnectFailure::Certificate(problem)),
+                "{error}"
+            );
+            assert!(error.to_string().contains(message), "{error}");
+        }
     }
 }

@@ -136,6 +136,7 @@ mod connector;
 mod consumer;
 mod coordinator;
 mod diagnostics;
+mod dial;
 mod error;
 #[cfg(test)]
 mod fake;

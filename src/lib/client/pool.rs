@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::connector::ATTEMPT_DELAY;
+use super::dial::ATTEMPT_DELAY;
 use super::{Boxed, Client, ClientError, ConnectFailure, Connection, Shared, lock, with_port};
 use crate::host::{Instant, JoinSet};
 use crate::types::{BrokerId, OrderBy as _};

@@ -16,8 +16,8 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::connection::AnyRequest;
-use super::connector::ATTEMPT_DELAY;
 use super::coordinator::is_coordinator_error;
+use super::dial::ATTEMPT_DELAY;
 use super::error::is_retriable;
 use super::pool::{ConnectRace, Endpoint};
 use super::unresponsive::ResponseWatch;

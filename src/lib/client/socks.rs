@@ -6,7 +6,6 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::ConnectFailure;
 use super::blocking::run_detached;
 use crate::host::net::TcpStream;
 use crate::types::HostPort;
@@ -29,9 +28,18 @@ pub struct SocksProxy {
 /// A failure of the proxy, or of its connection to the target.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct ProxyError {
-    pub cause: ConnectFailure,
+pub(crate) struct ProxyError {
+    pub cause: ProxyFailure,
     message: String,
+}
+
+/// Which hop of a tunnel failed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ProxyFailure {
+    /// The proxy cannot be reached, or does not speak SOCKS5.
+    Unusable,
+    /// The proxy cannot reach the target.
+    TargetUnreachable,
 }
 
 impl SocksProxy {
@@ -80,11 +88,11 @@ impl SocksProxy {
 
     /// Returns the error for a proxy that cannot be reached, or does not speak SOCKS5.
     pub fn unusable(&self, error: &io::Error) -> io::Error {
-        proxy_error(ConnectFailure::Proxy, &format!("cannot use {self}"), error)
+        proxy_error(ProxyFailure::Unusable, &format!("cannot use {self}"), error)
     }
 
     fn cannot_reach_target(&self, error: &io::Error) -> io::Error {
-        proxy_error(ConnectFailure::ProxyTarget, &format!("{self} cannot reach it"), error)
+        proxy_error(ProxyFailure::TargetUnreachable, &format!("{self} cannot reach it"), error)
     }
 }
 
@@ -147,7 +155,7 @@ fn read_reply(stream: &mut dyn Read) -> io::Result<()> {
     stream.read_exact(&mut vec![0; address_len + 2])
 }
 
-fn proxy_error(cause: ConnectFailure, what: &str, error: &io::Error) -> io::Error {
+fn proxy_error(cause: ProxyFailure, what: &str, error: &io::Error) -> io::Error {
     let (kind, reason) = match error.kind() {
         ErrorKind::WouldBlock => (ErrorKind::TimedOut, "timed out".to_owned()),
         ErrorKind::UnexpectedEof => {

@@ -4,7 +4,7 @@ use std::{fmt, io};
 
 use tokio_rustls::TlsAcceptor;
 
-use crate::client::KeyStore;
+use crate::client::security::KeyStore;
 
 /// A server's certificate chain and private key.
 #[derive(Clone)]

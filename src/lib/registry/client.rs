@@ -122,7 +122,7 @@ impl RegistryClient {
     pub fn new(config: RegistryConfig) -> Result<RegistryClient> {
         let http = HttpClient::with_proxy(
             config.endpoints(),
-            &config.client.security,
+            &config.client.security.tls_client(),
             HTTP_POLICY,
             config.client.route.proxy.as_ref(),
         )

@@ -15,7 +15,7 @@ use crate::access::{Password, jaas_options};
 use crate::broker::config::listeners::set;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::client::http::{HttpClient, HttpEndpoint, HttpPolicy, Method};
-use crate::client::{SecurityConfig, StoreSource, TrustStore};
+use crate::client::security::{StoreSource, TlsClientConfig, TrustStore};
 use crate::config::{self, JAAS, Scope, Settings};
 use crate::types::WallMs;
 use crate::types::backoff::{self, Backoff};
@@ -238,7 +238,7 @@ impl KeySource {
                 };
                 let http = HttpClient::new(
                     vec![endpoint],
-                    &SecurityConfig { trusted, ..SecurityConfig::default() },
+                    &TlsClientConfig { trusted, ..TlsClientConfig::default() },
                     HTTP_POLICY,
                 )?;
                 Ok(KeySource::Url(url.to_owned(), http))

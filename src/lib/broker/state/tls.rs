@@ -20,7 +20,7 @@ use crate::broker::config::listeners::{CLIENT_AUTH, KEYSTORE_CHAIN, KEYSTORE_LOC
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::client::security::trust::{self, SignatureResult, TrustedCertificates};
-use crate::client::security::{KeyStore, SecurityConfig, StoreSource, TrustStore, invalid_input};
+use crate::client::security::{KeyStore, StoreSource, TlsClientConfig, TrustStore, invalid_input};
 use crate::config::{Settings, items_of};
 
 /// The first byte of a TLS connection.
@@ -79,12 +79,12 @@ impl Tls {
     }
 
     /// The same stores, for connecting to another node.
-    pub(crate) fn client_config(&self) -> SecurityConfig {
+    pub(crate) fn client_config(&self) -> TlsClientConfig {
         let algorithm = self.settings.get("ssl.endpoint.identification.algorithm");
         let any_name =
             algorithm.is_some_and(|name| name.is_empty() || name.eq_ignore_ascii_case("none"));
         let (own, trusted) = stores(&self.settings);
-        SecurityConfig { tls: true, own, trusted, any_name, ..SecurityConfig::default() }
+        TlsClientConfig { trusted, own, any_name, any_certificate: false }
     }
 
     /// The allowed versions and cipher suites, for connecting to another node.

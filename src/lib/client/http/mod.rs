@@ -23,7 +23,7 @@ use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpCon
 use self::proxy::ProxyChoice;
 use self::socks::SocksConnector;
 use self::tls::TlsConnector;
-use super::security::{SecurityConfig, tls_config, trust};
+use super::security::{TlsClientConfig, tls_config, trust};
 use super::socks::SocksProxy;
 use crate::access::Password;
 use crate::types::backoff::Backoff;
@@ -107,7 +107,7 @@ impl HttpClient {
     /// not connect.
     pub fn new(
         endpoints: Vec<HttpEndpoint>,
-        security: &SecurityConfig,
+        security: &TlsClientConfig,
         policy: HttpPolicy,
     ) -> io::Result<HttpClient> {
         HttpClient::with_proxy(endpoints, security, policy, None)
@@ -117,7 +117,7 @@ impl HttpClient {
     /// variables do not apply.
     pub fn with_proxy(
         endpoints: Vec<HttpEndpoint>,
-        security: &SecurityConfig,
+        security: &TlsClientConfig,
         policy: HttpPolicy,
         socks: Option<&SocksProxy>,
     ) -> io::Result<HttpClient> {
@@ -205,7 +205,7 @@ impl HttpClient {
 impl Server {
     fn new(
         endpoint: HttpEndpoint,
-        security: &SecurityConfig,
+        security: &TlsClientConfig,
         policy: HttpPolicy,
         socks: Option<&SocksProxy>,
     ) -> io::Result<Server> {

@@ -32,7 +32,7 @@ use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::{HandshakeError, PeerConnectionClass, PeerError};
-use crate::client::connector::connect_tcp;
+use crate::client::dial::connect_tcp;
 use crate::host;
 use crate::host::net::TcpStream;
 use crate::types::{BrokerId, Uuid, WallMs, limits};

@@ -15,6 +15,7 @@ use super::source::CredentialSource;
 use crate::access::Password;
 use crate::client::blocking::block_on;
 use crate::client::http::{HttpBody, HttpClient, HttpEndpoint, HttpPolicy, HttpResponse, Method};
+use crate::client::security::TlsClientConfig;
 use crate::client::socks::SocksProxy;
 use crate::client::{
     AuthFailure, ClientError, ConnectFailure, CredentialFailure, OAuthConfig, SecurityConfig,
@@ -172,7 +173,7 @@ fn post_grant(
         form += &format!("&scope={}", encoded(oauth, &oauth.scope));
     }
 
-    let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
+    let security = TlsClientConfig { trusted: oauth.trusted.clone(), ..TlsClientConfig::default() };
     let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers, is_local: false }];
     let http = HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, proxy)
         .map_err(|error| endpoint_error(url, error, Some(ConnectFailure::TrustStore)))?;

@@ -7,13 +7,16 @@ mod decrypted;
 mod jaas;
 mod jks;
 mod store;
-mod tls;
+pub(crate) mod tls;
 pub(crate) mod trust;
 
 pub(super) use jaas::check_identity_options;
 pub use jaas::{ignored_login_options, login_module_properties};
+pub(crate) use store::invalid_input;
 pub use store::{KeyStore, StoreSource, TrustStore};
-pub(crate) use tls::{CaUsedAsEndEntity, connect_tls, connect_tls_with, tls_config};
+pub(crate) use tls::{
+    CaUsedAsEndEntity, TlsClientConfig, connect_tls, connect_tls_with, tls_config,
+};
 
 use super::sasl::{CredentialSource, MSK_IAM};
 use crate::access::{Password, SaslMechanism};
@@ -172,6 +175,16 @@ impl SecurityConfig {
         self.own.read().map(drop)
     }
 
+    /// Returns the part of this config that a TLS handshake needs.
+    pub(crate) fn tls_client(&self) -> TlsClientConfig {
+        TlsClientConfig {
+            trusted: self.trusted.clone(),
+            own: self.own.clone(),
+            any_name: self.any_name,
+            any_certificate: self.any_certificate,
+        }
+    }
+
     /// Applies a value of `security.protocol`. Returns `None` if it is unknown.
     pub(super) fn set_protocol(&mut self, name: &str) -> Option<()> {
         (self.login, self.tls) = match name.to_ascii_uppercase().as_str() {
@@ -183,8 +196,4 @@ impl SecurityConfig {
         };
         Some(())
     }
-}
-
-pub(crate) fn invalid_input(error: impl std::fmt::Display, location: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, format!("{location}: {error}"))
 }

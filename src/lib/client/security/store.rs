@@ -16,8 +16,8 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs
 use tokio_rustls::rustls::sign::CertifiedKey;
 
 use super::decrypted::DecryptedCache;
+use super::jks;
 use super::trust::{self, TrustedCertificates};
-use super::{invalid_input, jks};
 use crate::access::Password;
 use crate::config::text;
 
@@ -403,6 +403,10 @@ fn only_key<T>(mut keys: Vec<(&str, T)>) -> Result<T, String> {
     keys.pop()
         .map(|(_, key)| key)
         .ok_or_else(|| "no private key found; is this a truststore?".to_owned())
+}
+
+pub(crate) fn invalid_input(error: impl std::fmt::Display, location: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, format!("{location}: {error}"))
 }
 
 #[cfg(test)]

@@ -18,16 +18,29 @@ use tokio_rustls::rustls::{
 };
 use x509_parser::prelude::{GeneralName, X509Certificate};
 
+use super::store::{KeyStore, TrustStore, invalid_input};
 use super::trust::{self, SignatureResult, TrustedCertificates};
-use super::{SecurityConfig, invalid_input};
 use crate::host::net::TcpStream;
 use crate::types::split_host_port;
+
+/// Which servers a TLS client trusts, and how it identifies itself.
+#[derive(Clone, Debug, Default)]
+pub struct TlsClientConfig {
+    /// Trusted CA certificates or server certificates.
+    pub trusted: TrustStore,
+    /// The client certificate and key, for mutual TLS.
+    pub own: KeyStore,
+    /// Skips host name verification.
+    pub any_name: bool,
+    /// Accepts any server certificate. Insecure.
+    pub any_certificate: bool,
+}
 
 /// Performs the TLS handshake with the broker at `address` (`host:port`).
 pub async fn connect_tls(
     stream: TcpStream,
     address: &str,
-    config: &SecurityConfig,
+    config: &TlsClientConfig,
 ) -> io::Result<TlsStream<TcpStream>> {
     connect_tls_with(stream, address, config, trust::provider()).await
 }
@@ -36,7 +49,7 @@ pub async fn connect_tls(
 pub async fn connect_tls_with(
     stream: TcpStream,
     address: &str,
-    config: &SecurityConfig,
+    config: &TlsClientConfig,
     provider: Arc<CryptoProvider>,
 ) -> io::Result<TlsStream<TcpStream>> {
     let host = split_host_port(address).map_or(address, |(host, _)| host).to_owned();
@@ -46,7 +59,10 @@ pub async fn connect_tls_with(
 }
 
 /// Loads the truststore and the keystore.
-pub fn tls_config(config: &SecurityConfig, provider: Arc<CryptoProvider>) -> io::Result<TlsConfig> {
+pub fn tls_config(
+    config: &TlsClientConfig,
+    provider: Arc<CryptoProvider>,
+) -> io::Result<TlsConfig> {
     let builder = TlsConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder
         .map_err(|error| invalid_input(error, "TLS"))?
@@ -68,7 +84,7 @@ struct ServerVerifier {
 }
 
 impl ServerVerifier {
-    fn new(config: &SecurityConfig) -> io::Result<ServerVerifier> {
+    fn new(config: &TlsClientConfig) -> io::Result<ServerVerifier> {
         let trusted = if config.any_certificate { None } else { Some(config.trusted.read()?) };
         Ok(ServerVerifier { trusted, any_name: config.any_name })
     }
@@ -211,24 +227,23 @@ fn matches_host(name: &str, host: &str) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
-    use super::super::{StoreSource, TrustStore};
+    use super::super::store::StoreSource;
     use super::*;
-    use crate::client::{CertificateProblem, ConnectFailure};
 
-    fn file(name: &str) -> String {
+    pub(crate) fn file(name: &str) -> String {
         format!("{}/tests/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"))
     }
 
-    fn verify(
+    pub(crate) fn verify(
         trusted: &str,
         certificate: &CertificateDer<'_>,
         host: &str,
     ) -> Result<ServerCertVerified, Error> {
         let store = TrustStore { source: Some(StoreSource::File(file(trusted))), password: None };
-        let verifier = ServerVerifier::new(&SecurityConfig {
+        let verifier = ServerVerifier::new(&TlsClientConfig {
             trusted: store,
             any_name: host == "-",
             ..<_>::default()
@@ -237,33 +252,6 @@ mod tests {
         let name =
             ServerName::try_from(if host == "-" { "anybody" } else { host }).expect("a name");
         verifier.verify_server_cert(certificate, &[], &name, &[], UnixTime::now())
-    }
-
-    #[test]
-    fn rejected_certificates_have_typed_causes() {
-        for (trusted, presented, host, problem, message) in [
-            ("ca", "old", "-", CertificateProblem::UnknownIssuer, "UnknownIssuer"),
-            (
-                "ca",
-                "self-signed",
-                "-",
-                CertificateProblem::SelfSigned,
-                "Other(OtherError(CaUsedAsEndEntity))",
-            ),
-            ("ca", "broker", "localhost", CertificateProblem::WrongName, "not valid for name"),
-            ("self-signed", "old-expired", "-", CertificateProblem::Expired, "certificate expired"),
-            ("ca", "client", "-", CertificateProblem::Other, "extended key usage"),
-        ] {
-            let certificate = CertificateDer::from_pem_file(file(presented)).expect("loads");
-            let error =
-                io::Error::other(verify(trusted, &certificate, host).expect_err("is rejected"));
-            assert_eq!(
-                ConnectFailure::from_io(&error),
-                Some(ConnectFailure::Certificate(problem)),
-                "{error}"
-            );
-            assert!(error.to_string().contains(message), "{error}");
-        }
     }
 
     #[test]
