@@ -3,9 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{BrokerInfo, Cluster, ConfigError, Property};
+use super::{BrokerInfo, Cluster, ConfigError};
 use crate::config::items;
 use crate::types::{HostPort, join_host_port, split_host_port, with_brackets};
+
+/// The client property that sets the map.
+pub(super) const PROPERTY: &str = "address.map";
 
 /// The first of the local ports that a suggestion assigns to brokers.
 const SUGGESTED_PORT: usize = 19092;
@@ -70,7 +73,7 @@ impl AddressMap {
                 && other.address != broker.address
             {
                 return Err(ConfigError::BadValue {
-                    key: Property::ADDRESS_MAP,
+                    key: PROPERTY,
                     value: format!("{}={reachable},{}={reachable}", other.address, broker.address),
                     expected: format!(
                         "a separate address for each broker, but it sends brokers {} and {} to \

@@ -16,7 +16,6 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use self::transport::{Outgoing, Transport, TransportState};
-use super::connector::Connector;
 use super::sasl::{CredentialProvider, Credentials, SaslSession};
 use super::{ClientConfig, ClientError, SecurityConfig, concurrent};
 use crate::types::{CollectMap as _, limits};
@@ -104,11 +103,6 @@ impl<R: Request> Pending<R> {
 }
 
 impl Connection {
-    /// Opens a connection that belongs to no [`Client`](super::Client).
-    pub async fn open(address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
-        Connector::new(config).connect(address, config).await
-    }
-
     /// Takes over a connected socket. `reset_on_close` sets its linger time to zero.
     pub(super) fn start<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         socket: S,

@@ -1,7 +1,7 @@
 //! Opens connections to brokers: name resolution, TCP, the proxy, TLS, version negotiation and
 //! SASL.
 //!
-//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial`] opens a
+//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial()`] opens a
 //! socket.
 
 use std::io;
@@ -137,6 +137,13 @@ impl Connector {
             Err(source) => Err(route.first_hop_error(source)),
         };
         result.map_err(|error| route.explain(error))
+    }
+}
+
+impl Connection {
+    /// Opens a connection that belongs to no [`Client`](super::Client).
+    pub async fn open(address: &str, config: &ClientConfig) -> Result<Connection, ClientError> {
+        Connector::new(config).connect(address, config).await
     }
 }
 

@@ -1,9 +1,8 @@
 //! Finds and caches the coordinators of groups and transactional ids.
 
-use std::fmt;
 use std::time::Duration;
 
-use super::{Boxed, Client, ClientError, Target, Topics, lock};
+use super::{Boxed, Client, ClientError, CoordinatorKey, Target, Topics, lock};
 use crate::types::{BrokerId, join_host_port};
 use crate::wire::api::Request;
 use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
@@ -11,28 +10,6 @@ use crate::wire::error::ErrorCode;
 
 /// Short, because a process is usually waiting to exit while a member leaves its group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A group id or a transactional id.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CoordinatorKey {
-    Group(String),
-    Transaction(String),
-}
-
-impl CoordinatorKey {
-    pub(crate) fn group(group: &str) -> CoordinatorKey {
-        CoordinatorKey::Group(group.to_owned())
-    }
-}
-
-impl fmt::Display for CoordinatorKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            CoordinatorKey::Group(group) => write!(f, "group '{group}'"),
-            CoordinatorKey::Transaction(id) => write!(f, "transactional id '{id}'"),
-        }
-    }
-}
 
 impl Client {
     /// Like [`Client::coordinator_of`], for a group.
@@ -122,14 +99,4 @@ impl Client {
         };
         response.map(drop)
     }
-}
-
-/// Returns whether `code` means that the coordinator has moved or is not ready.
-pub(crate) fn is_coordinator_error(code: ErrorCode) -> bool {
-    matches!(
-        code,
-        ErrorCode::CoordinatorLoadInProgress
-            | ErrorCode::CoordinatorNotAvailable
-            | ErrorCode::NotCoordinator
-    )
 }

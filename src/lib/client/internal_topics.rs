@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::consumer::protocol::{Subscription, decode_assignment};
 use crate::types::TopicPartition;
 use crate::wire::codec::DecodeError;
+use crate::wire::consumer_protocol::{Subscription, decode_assignment};
 use crate::wire::group_records::{
     GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitValue,
 };

@@ -153,6 +153,7 @@ mod route;
 pub(crate) mod sasl;
 pub(crate) mod security;
 mod socks;
+mod target;
 mod unresponsive;
 
 pub use crate::access::{
@@ -208,9 +209,9 @@ use crate::types::{BrokerId, HostPort, LeaderEpoch, TopicName, TopicPartition, j
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
 pub(crate) use connection::Connection;
 use connector::Connector;
-use coordinator::CoordinatorKey;
 use pool::{ConnectionClass, ConnectionSlot, Endpoint};
-use request::{Effect, Outcome, Target};
+use request::{Effect, Outcome};
+use target::{CoordinatorKey, Target};
 
 /// A client for one Kafka-compatible cluster. It manages connections, authentication, cached
 /// metadata and retries.

@@ -29,7 +29,7 @@ pub struct Property {
 
 impl Property {
     /// Maps advertised addresses to reachable ones.
-    pub const ADDRESS_MAP: &str = "address.map";
+    pub const ADDRESS_MAP: &str = super::address_map::PROPERTY;
     /// The SOCKS5 proxy.
     pub const PROXY: &str = "proxy.url";
     /// The command that prints the password or token.

@@ -16,10 +16,10 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::connection::AnyRequest;
-use super::coordinator::is_coordinator_error;
 use super::dial::ATTEMPT_DELAY;
 use super::error::is_retriable;
 use super::pool::{ConnectRace, Endpoint};
+use super::target::{Target, is_coordinator_error};
 use super::unresponsive::ResponseWatch;
 use super::{
     Client, ClientError, Connection, ConnectionClass, CoordinatorKey, ErrorCode, FailedAttempt,
@@ -27,17 +27,6 @@ use super::{
 };
 use crate::types::BrokerId;
 use crate::wire::api::Request;
-
-/// The destination of a request.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Target<'a> {
-    /// The first known broker or bootstrap server that responds.
-    Any,
-    Broker(BrokerId),
-    Coordinator(&'a CoordinatorKey),
-    /// The controller in the metadata, or any broker if there is none.
-    Controller,
-}
 
 /// Whether a request changes anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

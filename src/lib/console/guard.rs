@@ -5,6 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::Next;
@@ -195,7 +196,14 @@ impl Guard {
     }
 }
 
-pub async fn middleware(
+/// Returns the console's pages behind the guard.
+pub(super) fn guarded_pages(console: Arc<Console>) -> Router {
+    let guard = axum::middleware::from_fn_with_state(Arc::clone(&console), middleware);
+    // A router's layers run after its routing, and the guard may change the path.
+    Router::new().fallback_service(pages::router(console)).layer(guard)
+}
+
+async fn middleware(
     State(console): State<Arc<Console>>,
     mut request: Request,
     next: Next,

@@ -122,7 +122,7 @@ impl ConsoleServer {
         crate::http::serve(
             self.listener,
             self.console.config.tls.clone(),
-            pages::router(self.console),
+            guard::guarded_pages(self.console),
             stop,
         )
         .await;

@@ -6,8 +6,7 @@ use std::io;
 use std::ops::ControlFlow;
 
 use super::Segment;
-use super::scan::FoundBatch;
-use super::verify::entries;
+use super::scan::{FoundBatch, entries};
 use crate::types::CollectMap as _;
 use crate::wire::records::{BatchHeader, ControlType};
 

@@ -3,7 +3,7 @@
 //! It reads in chunks instead of mapping the file, so a concurrent truncation is only an error.
 
 use std::collections::BTreeSet;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
@@ -473,6 +473,27 @@ impl BufferedFile {
         }
         Ok(true)
     }
+}
+
+/// Reads a file of fixed-size entries, ignoring preallocated zeros at its end. A missing file has
+/// no entries.
+pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
+    let bytes = match fs::read(path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(error),
+    };
+    // Kafka preallocates 10 MiB for an active segment's index, so skip the zeros a page at a time.
+    let mut used = bytes.len();
+    while let Some(piece) = bytes[..used].last_chunk::<4096>().filter(|piece| **piece == [0; 4096])
+    {
+        used -= piece.len();
+    }
+    // The last entry may itself end in zeros.
+    let used = used.next_multiple_of(N).min(bytes.len());
+    let (whole, _) = bytes[..used].as_chunks::<N>();
+    let end = whole.iter().rposition(|entry| *entry != [0; N]).map_or(0, |last| last + 1);
+    Ok(whole[..end].to_vec())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use super::aborted::{Aborted, Transactions};
-use super::scan::{Piece, scan_before};
+use super::scan::{Piece, entries, scan_before};
 use super::{Partition, Segment};
 use crate::log::{DataDirError, audit_data_dir, is_exchanging};
 use crate::os::DirDisk;
@@ -235,27 +235,6 @@ fn verify_segment(
         }
     })?;
     Ok(batches)
-}
-
-/// Reads a file of fixed-size entries, ignoring preallocated zeros at its end. A missing file has
-/// no entries.
-pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
-    let bytes = match fs::read(path) {
-        Ok(bytes) => bytes,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
-    // Kafka preallocates 10 MiB for an active segment's index, so skip the zeros a page at a time.
-    let mut used = bytes.len();
-    while let Some(piece) = bytes[..used].last_chunk::<4096>().filter(|piece| **piece == [0; 4096])
-    {
-        used -= piece.len();
-    }
-    // The last entry may itself end in zeros.
-    let used = used.next_multiple_of(N).min(bytes.len());
-    let (whole, _) = bytes[..used].as_chunks::<N>();
-    let end = whole.iter().rposition(|entry| *entry != [0; N]).map_or(0, |last| last + 1);
-    Ok(whole[..end].to_vec())
 }
 
 /// Verifies the offset index. An entry has a batch's last offset relative to the base offset, and

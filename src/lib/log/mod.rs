@@ -18,6 +18,7 @@ mod producers;
 mod read;
 mod recovery;
 mod segment;
+mod shutdown;
 mod span;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -35,10 +36,7 @@ pub use append::Appended;
 pub use compaction::cleaner::{AbortedRanges, Cleaner, CleanerParams, KeyOffsets, LastOfProducer};
 pub use compaction::job::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub(crate) use compaction::removal_offset::RemovalBounds;
-pub use data_dir::{
-    Checkpoint, DataDir, DataDirError, FoundPartition, MetaProperties, Offsets, Shutdown,
-    partition_of,
-};
+pub use data_dir::{Checkpoint, DataDir, DataDirError, FoundPartition, MetaProperties, Offsets};
 pub use error::{AppendError, LogError, ReadError};
 pub(crate) use integrity::audit::{
     accept_loss, audit, audit_data_dir, empty_batch, has_recorded_damage, recorded_start,
@@ -54,13 +52,15 @@ pub(crate) use journal::{
 pub use maintenance::flush::{FlushJob, FlushResult};
 pub use maintenance::housekeeping::Housekeeping;
 pub use maintenance::removal::{Removal, set_stray_aside};
-pub use producers::verification::{EndTxn, TxnProof, VerificationGuard};
+pub use producers::proof::{TxnProof, VerificationGuard};
+pub use producers::verification::EndTxn;
 pub use producers::{Marker, ProducerView};
 pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
 pub use recovery::listing::{SWAP_ENDING, SWAP_LEFT, allow_gaps, gaps_end};
 pub use recovery::open::{RecoveryParams, is_too_far};
 pub use segment::index::AbortedTxn;
 pub use segment::spare::SpareJob;
+pub use shutdown::Shutdown;
 pub(crate) use span::Span;
 pub use validate::{InvalidBatch, ValidBatch, ValidationConfig, validate, validate_within};
 
@@ -308,4 +308,9 @@ impl Log {
     fn segment_of(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
     }
+}
+
+/// Parses the name of a partition directory.
+pub fn partition_of(dir: &Path) -> Option<TopicPartition> {
+    TopicPartition::parse(dir.file_name()?.to_str()?)
 }

@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use super::budget::{BudgetGuard, DESCRIPTORS};
 use super::durable::is_unsupported;
-use super::sys;
+use super::{PAGE_BYTES, sys};
 use crate::host;
 
 /// An open file. It stays readable after it is renamed or deleted.
@@ -223,9 +223,6 @@ impl FileSlice {
         Ok(self.file.read_cached_at(self.position, &mut bytes)?.then_some(bytes))
     }
 }
-
-/// The assumed page size. Larger pages affect only performance.
-pub const PAGE_BYTES: usize = 4096;
 
 /// Returns the 1-based page of a position.
 fn page_of(position: u64) -> u64 {

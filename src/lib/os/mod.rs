@@ -33,7 +33,7 @@ pub use durable::{
     write_file,
 };
 pub use file::{
-    FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile,
+    FileSlice, LONG_READ_BYTES_MIN, LogFile, SENDFILE_BYTES_MIN, Uncached, sendfile,
     write_back_gently,
 };
 pub use listener::inherited_listener;
@@ -47,3 +47,6 @@ pub use sys::{
     accept_unpaced, boot_id, listen_again, mount_id, stop_listening, terminate_with_parent,
     unsent_bytes,
 };
+
+/// The assumed page size. Larger pages affect only performance.
+pub const PAGE_BYTES: usize = 4096;

@@ -4,13 +4,21 @@
 //! of the voters is restored from backups, because they elect leaders for terms that were used
 //! before. Each leader therefore draws an id for its term.
 
+use raft::eraftpb::Entry;
+
 use super::RaftError;
-use super::message::{WireTermStart, number, to_wire};
-use super::wal::StoredState;
+use super::layout::{WireTermStart, number, to_wire};
 
 /// The number of terms in a history. It is small because every message from a leader carries one. A
 /// node that misses more elections than this cannot be checked for divergence.
 const TERMS_MAX: usize = 100;
+
+/// The index and term of the entry that precedes the first stored one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LogBase {
+    pub index: u64,
+    pub term: u64,
+}
 
 /// The most recent terms that have entries in a log, oldest first. The last one has no end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,22 +35,17 @@ pub struct TermStart {
 }
 
 impl History {
-    /// Returns the history of the log in `stored`. The stored history supplies the ids and the
-    /// terms of compacted entries. It may be ahead of the log, because it is copied from the
-    /// leader, or behind it, if that leader sent none.
-    pub fn of(stored: &StoredState) -> History {
-        let start = |index, term| TermStart { index, term, id: stored.history.id_of(term) };
-        let mut terms: Vec<TermStart> = stored
-            .history
-            .0
-            .iter()
-            .copied()
-            .take_while(|start| start.index <= stored.base.index)
-            .collect();
-        if terms.last().is_none_or(|last| last.term != stored.base.term) {
-            terms = vec![start(stored.base.index, stored.base.term)];
+    /// Returns the history of a log whose `entries` follow `base`. This history supplies the ids
+    /// and the terms of compacted entries. It may be ahead of the log, because it is copied from
+    /// the leader, or behind it, if that leader sent none.
+    pub fn adjusted_to(&self, base: &LogBase, entries: &[Entry]) -> History {
+        let start = |index, term| TermStart { index, term, id: self.id_of(term) };
+        let mut terms: Vec<TermStart> =
+            self.0.iter().copied().take_while(|start| start.index <= base.index).collect();
+        if terms.last().is_none_or(|last| last.term != base.term) {
+            terms = vec![start(base.index, base.term)];
         }
-        for entry in &stored.entries {
+        for entry in entries {
             if terms.last().is_some_and(|last| entry.term > last.term) {
                 terms.push(start(entry.index, entry.term));
             }

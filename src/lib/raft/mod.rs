@@ -6,6 +6,7 @@
 //! truncations to disk *before* it returns the messages that depend on them.
 
 mod history;
+mod layout;
 mod logging;
 mod message;
 pub(crate) mod offline;

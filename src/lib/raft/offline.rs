@@ -4,8 +4,9 @@ use bytes::Bytes;
 use raft::eraftpb::{ConfState, Snapshot};
 
 use super::RaftError;
+use super::history::LogBase;
 use super::message::{change_of, raft_id_of};
-use super::wal::{LogBase, StoredState, Wal};
+use super::wal::{StoredState, Wal};
 use crate::os::Disk;
 use crate::types::BrokerId;
 

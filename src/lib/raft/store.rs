@@ -7,7 +7,8 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
 use super::history::History;
-use super::wal::{LogBase, StoredState};
+use super::history::LogBase;
+use super::wal::StoredState;
 
 /// The storage that the crate reads. It mirrors what is written to disk.
 #[derive(Debug)]
@@ -106,7 +107,7 @@ impl Store {
             voters_since,
             snapshot: Some(snapshot),
             newcomer: self.stored.newcomer,
-            history: History::of(&self.stored),
+            history: self.stored.log_history(),
         }
     }
 

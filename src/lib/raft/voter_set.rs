@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::RaftError;
 use super::history::History;
-use super::message::{self, WireReport, WireVoterSet, number, to_wire};
+use super::layout::{self, WireReport, WireVoterSet, number, to_wire};
 use crate::types::BrokerId;
 
 /// The committed voters of a log.
@@ -56,7 +56,7 @@ impl QuorumReport {
 
     pub(crate) fn encode(&self) -> Bytes {
         let learners = nodes_to_wire(&self.learners);
-        message::encode(&WireReport {
+        layout::encode(&WireReport {
             voter_set: self.voter_set.to_wire(),
             learners,
             history: self.history.to_wire(),
@@ -64,7 +64,7 @@ impl QuorumReport {
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Result<QuorumReport, RaftError> {
-        let wire: WireReport = message::decode(bytes)?;
+        let wire: WireReport = layout::decode(bytes)?;
         Ok(QuorumReport {
             voter_set: VoterSet::from_wire(&wire.voter_set)?,
             learners: nodes_from_wire(&wire.learners),

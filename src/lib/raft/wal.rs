@@ -22,8 +22,9 @@ use crc_fast::crc32_iscsi as crc32c;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 
 use super::RaftError;
-use super::history::History;
-use super::message::{self, WireEntry, WireHardState, WireSnapshot, WireTermStart};
+use super::history::{History, LogBase};
+use super::layout::{self, WireEntry, WireHardState, WireSnapshot, WireTermStart};
+use super::message;
 use crate::os::{Disk, is_disk_full};
 use crate::wire::codec::message;
 
@@ -61,13 +62,6 @@ message! {
     }
 }
 
-/// The index and term of the entry that precedes the first stored one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogBase {
-    pub index: u64,
-    pub term: u64,
-}
-
 /// The persistent state of a node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StoredState {
@@ -85,8 +79,8 @@ pub struct StoredState {
     /// Whether the node started without files and has not caught up yet. It may have lost committed
     /// entries with a replaced disk.
     pub newcomer: bool,
-    /// The term history of the last leader that sent one. [`History::of`] adjusts it to the entries
-    /// in the log.
+    /// The term history of the last leader that sent one. [`Self::log_history`] adjusts it to the
+    /// entries in the log.
     pub history: History,
 }
 
@@ -229,7 +223,7 @@ impl<D: Disk> Wal<D> {
         if let Some(snapshot) = &stored.snapshot {
             let body = WireSnapshot {
                 term_id: stored.history.id_of(snapshot.get_metadata().term).unwrap_or(0),
-                voters_since: message::to_wire(stored.voters_since),
+                voters_since: layout::to_wire(stored.voters_since),
                 ..message::snapshot_to_wire(snapshot)
             };
             let mut bytes = SNAPSHOT_MAGIC.to_vec();
@@ -279,6 +273,11 @@ impl<D: Disk> Wal<D> {
 }
 
 impl StoredState {
+    /// Returns the term history of the log.
+    pub fn log_history(&self) -> History {
+        self.history.adjusted_to(&self.base, &self.entries)
+    }
+
     /// The index of the last entry.
     pub fn last_index(&self) -> u64 {
         self.base.index + to_u64(self.entries.len())
@@ -367,10 +366,10 @@ fn read_snapshot<D: Disk>(disk: &mut D) -> Result<Option<SnapshotFile>, RaftErro
     }
     let damaged = || RaftError::Damaged { file: SNAPSHOT, position: SNAPSHOT_MAGIC.len() };
     let body = frame(&bytes, SNAPSHOT_MAGIC.len()).ok_or_else(damaged)?;
-    let wire: WireSnapshot = message::decode(body).map_err(|_| damaged())?;
+    let wire: WireSnapshot = layout::decode(body).map_err(|_| damaged())?;
     let term_id = Some(wire.term_id).filter(|id| *id != 0);
     let voters_since = if wire.voters_since == 0 { wire.index } else { wire.voters_since };
-    let voters_since = message::number(voters_since).map_err(|_| damaged())?;
+    let voters_since = layout::number(voters_since).map_err(|_| damaged())?;
     let snapshot = message::snapshot_from_wire(wire).map_err(|_| damaged())?;
     Ok(Some(SnapshotFile { snapshot, term_id, voters_since }))
 }
@@ -403,7 +402,7 @@ fn replay_frames(bytes: &Bytes) -> Result<(Option<StoredState>, usize), RaftErro
     let mut at = MAGIC.len();
     while let Some(body) = frame(bytes, at) {
         let damaged = || RaftError::Damaged { file: LOG, position: at };
-        let read: WireFrame = message::decode(body.clone()).map_err(|_| damaged())?;
+        let read: WireFrame = layout::decode(body.clone()).map_err(|_| damaged())?;
         replay(&mut stored, read).ok_or_else(damaged)?;
         at += FRAME_HEADER_LEN + body.len();
     }
@@ -427,8 +426,8 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
             message::members_from_wire(&base.voters, &base.learners).ok()?
         };
         let base = LogBase {
-            index: message::number(base.index).ok()?,
-            term: message::number(base.term).ok()?,
+            index: layout::number(base.index).ok()?,
+            term: layout::number(base.term).ok()?,
         };
         *stored = Some(StoredState { base, members, ..StoredState::default() });
     }
@@ -437,8 +436,8 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
     if let Some(hard_state) = read.hard_state {
         let voted = u64::try_from(i64::from(hard_state.vote) + 1).ok()?;
         stored.hard_state.vote = voted;
-        stored.hard_state.term = message::number(hard_state.term).ok()?;
-        stored.hard_state.commit = message::number(hard_state.commit).ok()?;
+        stored.hard_state.term = layout::number(hard_state.term).ok()?;
+        stored.hard_state.commit = layout::number(hard_state.commit).ok()?;
     }
     if !read.history.is_empty() {
         stored.history = History::from_wire(&read.history).ok()?;
@@ -458,9 +457,9 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
 
 fn hard_state_to_wire(state: &HardState) -> WireHardState {
     WireHardState {
-        term: message::to_wire(state.term),
+        term: layout::to_wire(state.term),
         vote: message::node_of(state.vote).map_or(-1, |node| node.get()),
-        commit: message::to_wire(state.commit),
+        commit: layout::to_wire(state.commit),
     }
 }
 
@@ -469,8 +468,8 @@ fn to_file(stored: &StoredState) -> Vec<u8> {
         ids.iter().map(|id| message::node_of(*id).expect("members are nodes").get()).collect()
     };
     let base = WireBase {
-        index: message::to_wire(stored.base.index),
-        term: message::to_wire(stored.base.term),
+        index: layout::to_wire(stored.base.index),
+        term: layout::to_wire(stored.base.term),
         voters: nodes(stored.members.get_voters()),
         learners: nodes(stored.members.get_learners()),
     };
@@ -486,7 +485,7 @@ fn to_file(stored: &StoredState) -> Vec<u8> {
 }
 
 fn to_frame(body: &impl crate::wire::codec::Wire) -> Vec<u8> {
-    let body = message::encode(body);
+    let body = layout::encode(body);
     let mut frame = Vec::with_capacity(FRAME_HEADER_LEN + body.len());
     frame.extend(
         u32::try_from(body.len())

@@ -3,16 +3,18 @@
 
 mod client;
 mod config;
+mod error;
 mod model;
 mod references;
 pub mod serdes;
 mod server;
 
 pub use crate::http::ServerTls;
-pub use client::{RegistryClient, RegistryError};
+pub use client::RegistryClient;
 pub use config::{
     ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY,
 };
+pub use error::RegistryError;
 pub use model::{
     COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version,
     compatibility_level, relative_to,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::client::RegistryError;
+use super::error::RegistryError;
 use super::model::{Reference, SchemaText, qualify, relative_to};
 use crate::schema::{Origin, ResolvedReference, Schema};
 

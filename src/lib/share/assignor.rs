@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::groups::{Environment, Member};
+use super::environment::Environment;
+use super::member::Member;
 use crate::types::{OrderBy as _, TopicId};
 use crate::wire::api::k76_share_group_heartbeat::ResponseTopicPartition;
 

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use super::environment::Environment;
+use super::member::Member;
 use super::{PartitionId, ShareError, assignor, validate_member_id};
-use crate::config::share::ShareConfig;
-use crate::types::{Tick, TopicId};
+use crate::types::Tick;
 use crate::wire::api::k76_share_group_heartbeat::{
     ResponseAssignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
@@ -19,17 +20,6 @@ const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 /// The minimum interval between two scans for expired members.
 const EXPIRY_INTERVAL_MS: u64 = 250;
-
-/// The coordinator's view of the broker during one step.
-pub trait Environment {
-    fn now(&self) -> Tick;
-    fn config(&self, group: &str) -> ShareConfig;
-    /// Returns a topic's id and partition count.
-    fn topic(&self, name: &str) -> Option<(TopicId, usize)>;
-    fn is_consumer_group(&self, group: &str) -> bool;
-    /// Appends the records as one batch, without waiting for replication.
-    fn append(&mut self, records: &[ShareRecord]) -> Result<(), ShareError>;
-}
 
 /// The share groups in one partition of `__consumer_offsets`.
 pub struct ShareGroups {
@@ -46,28 +36,11 @@ pub struct ShareGroup {
     pub partitions: BTreeMap<PartitionId, StateValue>,
 }
 
-/// A member. Its topic names, topic ids and partitions are sorted.
-#[derive(Default)]
-pub struct Member {
-    pub metadata: MemberValue,
-    pub assignment: AssignmentValue,
-    seen_at: Tick,
-}
-
 /// A heartbeat and its sender.
 pub struct Heartbeat<'a> {
     pub request: ShareGroupHeartbeatRequest,
     pub client_id: &'a str,
     pub client_host: &'a str,
-}
-
-impl Member {
-    pub(super) fn partitions(&self, topic_id: TopicId) -> &[i32] {
-        let topics = &self.assignment.assigned_partitions;
-        topics
-            .binary_search_by_key(&topic_id, |topic| topic.topic_id)
-            .map_or(&[], |at| &topics[at].partitions)
-    }
 }
 
 impl ShareGroup {

@@ -8,8 +8,10 @@
 //! | [`ShareSessions`] | Every broker | The partitions that each member fetches there |
 
 mod assignor;
+mod environment;
 mod error;
 mod groups;
+mod member;
 mod offsets;
 mod partition;
 #[cfg(test)]
@@ -17,8 +19,9 @@ mod script;
 mod sessions;
 mod window;
 
+pub use environment::Environment;
 pub use error::ShareError;
-pub use groups::{Environment, Heartbeat, ShareGroup, ShareGroups};
+pub use groups::{Heartbeat, ShareGroup, ShareGroups};
 pub use offsets::{deliverable, is_archiving, lag, truncate};
 pub use partition::{AcquireParams, DeadLetters, SharePartition, validate_acknowledgements};
 pub use sessions::{CLOSE_EPOCH, OPEN_EPOCH, SessionKey, SessionUpdate, ShareSessions};

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::groups::{Environment, ShareGroup, ShareGroups, group_record};
+use super::environment::Environment;
+use super::groups::{ShareGroup, ShareGroups, group_record};
 use super::{PartitionId, ShareError};
 use crate::types::TopicId;
 use crate::types::limits::TOMBSTONES_PER_APPEND_MAX;

@@ -1,8 +1,10 @@
 //! The topics in which brokers, the schema registry and klog's tools keep their state.
 
-use super::redrive::LEDGER_PREFIX;
 use super::{ToolError, ToolErrorKind};
 use crate::types::TopicName;
+
+/// The start of the name of the ledger topic of every redrive.
+pub const LEDGER_PREFIX: &str = "__klog-redrive-";
 
 /// The default topic of a schema registry.
 pub const SCHEMAS_TOPIC: &str = "_schemas";

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use super::decision::Decision;
 use super::event::TxnResponse;
-use super::state::{Decision, Producer, Protocol, Txn, TxnState};
+use super::state::{Producer, Protocol, Txn, TxnState};
 use crate::types::{TopicPartition, WallMs};
 
 /// Decides AddPartitionsToTxn and AddOffsetsToTxn.

@@ -1,7 +1,9 @@
 //! Decides EndTxn and forced aborts, including the producer epoch that follows.
 
-use super::event::{TxnError, TxnResponse, TxnResult};
-use super::state::{Decision, Producer, Protocol, Txn, TxnState};
+use super::decision::Decision;
+use super::error::TxnError;
+use super::event::TxnResponse;
+use super::state::{Producer, Protocol, Txn, TxnResult, TxnState};
 use crate::types::{ProducerId, WallMs};
 
 /// Decides EndTxn up to version 4, which keeps the producer epoch.

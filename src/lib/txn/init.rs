@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
+use super::decision::Decision;
 use super::end::fence;
-use super::event::{InitParams, TxnError, TxnResponse};
-use super::state::{Decision, Producer, Protocol, Txn, TxnState};
+use super::error::TxnError;
+use super::event::{InitParams, TxnResponse};
+use super::state::{Producer, Protocol, Txn, TxnState};
 use crate::types::{ProducerId, WallMs};
 
 /// Decides InitProducerId. A request without a current producer id and epoch fences the previous

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::event::{Record, TxnResult};
-use super::state::{Producer, Protocol, Txn, TxnState};
+use super::event::Record;
+use super::state::{Producer, Protocol, Txn, TxnResult, TxnState};
 use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, TopicName, TopicPartition, WallMs};
 use crate::wire::codec::DecodeError;
 use crate::wire::txn_records::{PartitionsSchema, TransactionLogKey, TransactionLogValue};

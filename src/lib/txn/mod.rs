@@ -16,10 +16,12 @@
 //! | idle | CompleteAbort | EndTxn aborts an empty transaction (V2 only) |
 //! | idle | removed | The transactional id expires |
 
+mod error;
 mod event;
 mod state;
 
 mod add;
+mod decision;
 mod end;
 mod init;
 
@@ -31,9 +33,10 @@ mod transactions;
 #[cfg(test)]
 mod script;
 
+pub use error::{AppendFailure, TxnError};
 pub use event::{
-    AppendFailure, AppendId, Effect, Event, InitParams, Now, Record, Reply, Ticket,
-    TxnCoordinatorConfig, TxnError, TxnMarkers, TxnRequest, TxnResponse, TxnResult,
+    AppendId, Effect, Event, InitParams, Now, Record, Reply, Ticket, TxnCoordinatorConfig,
+    TxnMarkers, TxnRequest, TxnResponse,
 };
-pub use state::{Producer, Protocol, Txn, TxnState};
+pub use state::{Producer, Protocol, Txn, TxnResult, TxnState};
 pub use transactions::Transactions;

@@ -4,8 +4,7 @@
 //! discarded. With the stored producer id and epoch, the coordinator would take that transaction's
 //! commit for a retry of the stored one, and report success.
 
-use super::event::TxnResult;
-use super::state::{Producer, Protocol, Txn, TxnState};
+use super::state::{Producer, Protocol, Txn, TxnResult, TxnState};
 use crate::types::ProducerEpoch;
 
 /// Forgets an idle transactional id, aborts an open transaction and completes a prepared one. The

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::event::{TxnError, TxnResult};
+use super::error::TxnError;
 use crate::types::{ProducerEpoch, ProducerId, TopicPartition, WallMs};
 
 /// A producer id with its epoch.
@@ -185,21 +185,11 @@ impl Txn {
     }
 }
 
-/// The result of deciding a request.
-#[derive(Debug)]
-pub(super) enum Decision {
-    /// Reply without changing anything.
-    Reply(Result<super::TxnResponse, TxnError>),
-    /// Write this state, and reply once it is committed.
-    Change(Txn, super::TxnResponse),
-    /// Write this state, then decide the request again.
-    ChangeAndRetry(Txn),
-    /// Decide the request again when the pending change has completed.
-    Wait,
-}
-
-impl From<TxnError> for Decision {
-    fn from(error: TxnError) -> Decision {
-        Decision::Reply(Err(error))
-    }
+/// The outcome of a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TxnResult {
+    /// The transaction's records become visible to `read_committed` consumers.
+    Commit,
+    /// The transaction's records are skipped by `read_committed` consumers.
+    Abort,
 }

@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::add::{add, verify};
+use super::decision::Decision;
 use super::end::{end, end_and_bump, fence};
+use super::error::{AppendFailure, TxnError};
 use super::event::{
-    AppendFailure, AppendId, Effect, Event, Now, Record, Ticket, TxnCoordinatorConfig, TxnError,
-    TxnMarkers, TxnRequest, TxnResponse, TxnResult,
+    AppendId, Effect, Event, Now, Record, Ticket, TxnCoordinatorConfig, TxnMarkers, TxnRequest,
+    TxnResponse,
 };
 use super::init::init;
-use super::state::{Decision, Producer, Protocol, Txn, TxnState};
+use super::state::{Producer, Protocol, Txn, TxnResult, TxnState};
 use super::timers::{Timer, Timers};
 use crate::types::{Tick, TransactionalId, WallMs, limits};
 

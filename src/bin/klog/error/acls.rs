@@ -3,7 +3,8 @@
 
 use klog::client::ErrorCode;
 
-use super::hints::ASK_ADMIN;
+/// Introduces a command that another user must run.
+pub const ASK_ADMIN: &str = "ask an administrator to run";
 
 /// A type of ACL resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,12 +9,10 @@ use klog::client::AuthFailure;
 use klog::cluster::{DEFAULT_NAME, Home, named_by_environment};
 pub use klog::toolkit::format::text::shell_quote;
 
+pub use super::acls::ASK_ADMIN;
 use super::acls::{RequiredAcls, Resource};
 use super::connection;
 use super::spelling::Spelling;
-
-/// Introduces a command that another user must run.
-pub const ASK_ADMIN: &str = "ask an administrator to run";
 
 /// What the user can do about a failure. [`HintContext::render`] turns it into text.
 #[derive(Clone, Debug, PartialEq, Eq)]

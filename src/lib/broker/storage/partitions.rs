@@ -43,8 +43,7 @@ use super::partition::SyncQueue;
 use super::partition::{Activity, Partition, ReplicaOffsets};
 use super::replication::Replication;
 use super::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use checkpoints::{CheckpointedOffsets, Checkpoints};
-use startup::DirectoryScan;
+use checkpoints::{CheckpointedOffsets, Checkpoints, DirectoryScan};
 use unopened::{Cause, Unopened};
 
 /// A topic's partitions on this node.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::recheck::{NoNewerCommit, OffsetsChange};
 use super::{
-    Admin, BrokerErrors, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition,
+    Admin, BrokerErrors, ClientError, CommittedOffset, ItemResults, accept_repeat,
+    indexes_by_topic, parse_partition,
 };
-use crate::client::consumer::protocol::{Subscription, decode_assignment};
-use crate::client::coordinator::is_coordinator_error;
 use crate::client::internal_topics::GROUPS_TOPIC;
+use crate::client::target::is_coordinator_error;
 use crate::client::{Client, CoordinatorKey, Effect, Outcome, Target, concurrently};
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName,
@@ -34,6 +34,7 @@ use crate::wire::api::k69_consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
     ResponseMember as ConsumerGroupMember, ResponseTopicPartition,
 };
+use crate::wire::consumer_protocol::{Subscription, decode_assignment};
 use crate::wire::error::ErrorCode;
 
 /// The state of a group that may have members, if the broker cannot describe them.
@@ -157,24 +158,6 @@ pub struct GroupMember {
     /// The target assignment, which applies once other members have released its partitions. Only
     /// known for [`GroupKind::Consumer`].
     pub target: Option<Vec<TopicPartition>>,
-}
-
-/// A committed offset.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommittedOffset {
-    /// The offset of the next record to read.
-    pub offset: Offset,
-    /// The leader epoch of the last record read, if it was committed.
-    pub epoch: Option<LeaderEpoch>,
-    /// Arbitrary text stored with the offset.
-    pub metadata: String,
-}
-
-impl CommittedOffset {
-    /// Creates a committed offset with no leader epoch or metadata.
-    pub fn at(offset: Offset) -> CommittedOffset {
-        CommittedOffset { offset, epoch: None, metadata: String::new() }
-    }
 }
 
 /// The member that commits offsets. The default is a non-member, whose commits only an empty group

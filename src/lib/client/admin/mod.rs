@@ -3,6 +3,7 @@
 mod access;
 mod acls;
 mod cluster;
+mod committed_offset;
 mod configs;
 mod groups;
 mod listing;
@@ -18,10 +19,11 @@ mod transactions;
 
 pub use access::{CredentialChange, QuotaOwner, ScramCredential};
 pub use cluster::{ClusterInfo, LogDirInfo, PartitionSize};
+pub use committed_offset::CommittedOffset;
 pub use configs::{
     AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym,
 };
-pub use groups::{CommittedOffset, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata};
+pub use groups::{GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata};
 pub(crate) use groups::{Membership, TopicIds};
 pub use listing::BrokerErrors;
 pub use offsets::{ListedOffset, OffsetSpec};

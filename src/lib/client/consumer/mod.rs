@@ -28,8 +28,6 @@ pub use fetched::{
 };
 pub use group::CONSUMER_PROTOCOL;
 
-pub(crate) use crate::wire::consumer_protocol as protocol;
-
 use super::admin::Membership;
 use super::{
     Client, ClientError, Cluster, CommittedOffset, ConsumerConfig, ErrorCode, GroupMetadata,

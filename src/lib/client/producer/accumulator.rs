@@ -121,7 +121,7 @@ pub(super) struct Accumulator {
     /// Unlike `wake`, it can be served late.
     pub(super) opened: Notify,
     /// The number of batches that the pool has not compressed yet.
-    pub(super) compressing: AtomicUsize,
+    compressing: AtomicUsize,
     charged: AtomicUsize,
     /// The number of queues that have ever had a batch.
     queues_count: AtomicUsize,
@@ -532,6 +532,24 @@ impl Accumulator {
     pub(super) fn announcements(&self) -> Vec<Arc<PartitionQueue>> {
         std::mem::take(&mut *lock(&self.announced))
     }
+
+    /// Lends the records of `builder` to the pool, and wakes the sender when they are compressed.
+    fn start_compression(self: &Arc<Self>, builder: &mut BatchBuilder) -> Arc<CompressionJob> {
+        self.compressing.fetch_add(1, Ordering::AcqRel);
+        let accumulator = Arc::clone(self);
+        CompressionJob::start(builder, Box::new(move || accumulator.finish_compression()))
+    }
+
+    fn finish_compression(&self) {
+        // With many partitions, an urgent scan after each batch would cost more than compressing
+        // it.
+        let is_last = self.compressing.fetch_sub(1, Ordering::AcqRel) == 1;
+        if is_last {
+            self.wake.notify_one();
+        } else {
+            self.opened.notify_one();
+        }
+    }
 }
 
 /// Counts a flush while its caller waits. The caller may cancel it.
@@ -579,7 +597,7 @@ impl PartitionQueue {
         }
 
         for batch in state.full.iter_mut().filter(|batch| batch.is_for_pool()) {
-            batch.job = Some(CompressionJob::start(&mut batch.builder, accumulator));
+            batch.job = Some(accumulator.start_compression(&mut batch.builder));
         }
         let Some(batch) =
             state.full.pop_front_if(|batch| batch.job.as_ref().is_none_or(|job| job.is_done()))

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use super::token::no_token;
+use super::error::no_token;
 use crate::access::Password;
 use crate::client::ClientError;
 use crate::client::blocking::spawn_detached;

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{SigSet, SigmaskHow};
 
 use super::cache::{FetchError, Issued, Secret, SecretCache};
-use super::token::{jwt_lifetime, no_token, sanitize};
+use super::error::{no_token, sanitize};
+use super::jwt::jwt_lifetime;
 use crate::access::Password;
 use crate::client::{ClientError, CredentialFailure};
 

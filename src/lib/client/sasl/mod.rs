@@ -13,6 +13,8 @@ use tokio::time::Instant;
 mod aws;
 mod cache;
 mod command;
+mod error;
+mod jwt;
 mod source;
 mod token;
 
@@ -298,7 +300,7 @@ impl SaslExchange<'_> {
         // response to that has no more detail.
         drop(self.send("\x01".to_owned()).await);
         Err(self.error(
-            format!("the broker rejected the token: {}", token::sanitize(&challenge)),
+            format!("the broker rejected the token: {}", error::sanitize(&challenge)),
             Some(AuthFailure::Token),
         ))
     }

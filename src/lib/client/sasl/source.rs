@@ -1,9 +1,10 @@
 //! The config of the programs that supply a client's credentials: a password command, or AWS's
 //! tools.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::aws::AwsConfig;
+use super::cache::SecretCache;
 use super::command::SecretCommand;
 
 /// Long enough to unlock a password manager, and shorter than `default.api.timeout.ms`.
@@ -32,4 +33,17 @@ impl Default for CredentialSource {
             has_iam_handler: false,
         }
     }
+}
+
+/// The `sasl.aws.*` properties. Each is empty if it is not set.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AwsConfig {
+    pub profile: String,
+    pub region: String,
+    pub role_arn: String,
+    pub external_id: String,
+    pub session_name: String,
+    pub sts_region: String,
+    /// The output of the AWS CLI.
+    pub(super) cache: Arc<SecretCache>,
 }

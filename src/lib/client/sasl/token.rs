@@ -6,11 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::cache::{FetchError, Issued, Secret, SecretCache};
 use super::command::{Invocation, first_line};
+use super::error::{no_token, sanitize};
+use super::jwt::jwt_lifetime;
 use super::source::CredentialSource;
 use crate::access::Password;
 use crate::client::blocking::block_on;
@@ -203,17 +205,6 @@ fn lifetime(expires_in: &Value, token: &str) -> Option<Duration> {
     }
 }
 
-/// Returns the time until the `exp` claim, or `None` unless `token` is a JWT that expires in the
-/// future.
-pub fn jwt_lifetime(token: &str) -> Option<Duration> {
-    let claims: Value =
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()?;
-    Duration::try_from_secs_f64(
-        claims["exp"].as_f64()? - jiff::Timestamp::now().as_duration().as_secs_f64(),
-    )
-    .ok()
-}
-
 /// Allows only the characters of RFC 6750, section 2.1, so that the content of an unrelated file is
 /// not sent.
 fn validate(text: &str, from: &str) -> Result<Password, ClientError> {
@@ -236,17 +227,10 @@ fn encoded(oauth: &OAuthConfig, text: &str) -> String {
     }
 }
 
-/// Truncates and escapes a server's text for use in an error.
-pub fn sanitize(text: &str) -> String {
-    crate::types::visible(&format!("{text:.300}"))
-}
-
-pub fn no_token(from: &str, reason: impl std::fmt::Display) -> ClientError {
-    ClientError::NoToken { from: from.to_owned(), reason: reason.to_string(), cause: None }
-}
-
 #[cfg(test)]
 mod tests {
+    use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
     use super::*;
 
     #[test]

@@ -26,7 +26,7 @@ use futures_util::future::BoxFuture;
 
 use super::error::{PageError, Result};
 use super::request::PageRequest;
-use super::{Console, guard, render};
+use super::{Console, render};
 
 /// Fits a record of 2 MiB in hex.
 const FORM_BYTES_MAX: usize = 8 << 20;
@@ -123,10 +123,7 @@ pub fn router(console: Arc<Console>) -> Router {
                 }),
             );
     }
-    let guard = axum::middleware::from_fn_with_state(Arc::clone(&console), guard::middleware);
-    let router: Router = router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).with_state(console);
-    // A router's layers run after its routing, and the guard may change the path.
-    Router::new().fallback_service(router).layer(guard)
+    router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).with_state(console)
 }
 
 /// Returns whether `path` is served without a token. Any other response may name the brokers, even

@@ -14,9 +14,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
-use crate::log::Removal;
 use crate::log::error::check_version;
 use crate::log::integrity::manifest::{MANIFEST, StoredManifest};
+use crate::log::{Removal, Shutdown, partition_of};
 use crate::os::{
     LockFile, ReadMap, boot_id, even_if_full, make_private, mount_id, read_optional, replace_file,
     sync_all, sync_dir, write_file,
@@ -26,17 +26,6 @@ use crate::types::{BrokerId, Offset, OrderBy as _, TopicId, TopicPartition, Uuid
 
 /// One offset per partition, as stored in a checkpoint file.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
-
-/// How the last run ended. This decides how much of each log recovery must scan.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shutdown {
-    /// The broker closed all logs.
-    Clean,
-    /// The process died, but the page cache survived, so no written data is lost.
-    ProcessDied,
-    /// Any unsynced data may be lost. This also applies to a copy of a directory that was in use.
-    PowerLost,
-}
 
 /// The contents of `meta.properties`, which identify the owner of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -466,11 +455,6 @@ impl DataDir {
         );
         replace_file(&path, text.as_bytes()).map_err(io_at(&path))
     }
-}
-
-/// Parses the name of a partition directory.
-pub fn partition_of(dir: &Path) -> Option<TopicPartition> {
-    TopicPartition::parse(dir.file_name()?.to_str()?)
 }
 
 /// Returns whether the directory has a segment. This identifies a partition whose

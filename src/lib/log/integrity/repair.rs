@@ -23,6 +23,7 @@ use crate::log::error::io_at;
 use crate::log::file_op::FileOp;
 use crate::log::maintenance::flush::sync_segment;
 use crate::log::producers::Producers;
+use crate::log::recovery::listing::REPAIRING;
 use crate::log::recovery::open::read_snapshot;
 use crate::log::segment::index::{AbortedTxn, checksum_of, read_entries};
 use crate::log::segment::reader::BatchReader;
@@ -32,8 +33,6 @@ use crate::os::{LogFile, disk_space, remove_tree, sync_dir};
 use crate::types::{Offset, OrderBy as _, WallMs};
 use crate::wire::records::BatchView;
 
-/// The directory in which replacements are built.
-pub(in crate::log) const REPAIRING: &str = "repairing";
 /// The directory that keeps damaged files for the operator.
 pub(crate) const QUARANTINE: &str = "quarantine";
 /// How many files it keeps. The oldest are deleted first.

@@ -5,6 +5,7 @@
 //! entries that expire or exceed the memory budget.
 
 mod budget;
+pub(super) mod proof;
 pub(super) mod replay;
 pub(super) mod snapshot;
 pub(super) mod verification;

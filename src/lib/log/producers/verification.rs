@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::proof::{TxnProof, VerificationGuard};
 use crate::log::{AppendError, Log, ValidBatch};
 use crate::types::limits::PRODUCERS_PER_PARTITION_MAX;
 use crate::types::{Sequence, WallMs};
@@ -52,24 +53,6 @@ impl ValidBatch {
         ValidBatch { proof, ..ValidBatch::trusted(bytes).expect("the marker is a valid batch") }
     }
 }
-
-/// The evidence that the coordinator knows a batch's transaction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TxnProof {
-    /// None is needed, because the broker created the batch.
-    #[default]
-    Trusted,
-    /// The producer must already have the transaction open in this log.
-    OpenHere,
-    /// The coordinator has confirmed the transaction under this guard.
-    Verified(VerificationGuard),
-    /// For a marker: its epoch must be higher than that of the records that it ends.
-    RaisedEpoch,
-}
-
-/// Identifies one verification in one log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct VerificationGuard(u64);
 
 /// The verifications in progress, by producer id.
 #[derive(Debug, Default)]

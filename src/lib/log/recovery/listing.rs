@@ -12,7 +12,6 @@ use crate::log::compaction::removal_offset::{COMPACTION, STALE_COPY};
 use crate::log::error::io_at;
 use crate::log::file_op::FileOp;
 use crate::log::integrity::manifest::{MANIFEST, Manifest};
-use crate::log::integrity::repair::REPAIRING;
 use crate::log::maintenance::removal::remove_segment;
 use crate::log::segment::{FileKind, FileLens};
 use crate::log::{LogError, Shutdown};
@@ -20,6 +19,9 @@ use crate::os::{LogFile, remove_tree, sync_dir};
 use crate::types::files::{self, JOURNALED, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
 use crate::types::{CollectMap as _, Offset};
 use crate::wire::records::{BatchHeader, HEADER_LEN};
+
+/// The directory in which a repair builds its replacements.
+pub(in crate::log) const REPAIRING: &str = "repairing";
 
 /// The extension of a segment that Apache Kafka's compaction was swapping in. The segments that it
 /// replaces may already be deleted.

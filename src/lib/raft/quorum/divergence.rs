@@ -44,7 +44,7 @@ impl<D: Disk> Quorum<D> {
         let stored = self.node.store().stored();
         if raft.state == StateRole::Leader && stored.history.id_of(raft.term).is_none() {
             let id = self.term_ids.i64(1..);
-            let history = History::of(stored).with_last_id(id);
+            let history = stored.log_history().with_last_id(id);
             self.node.mut_store().set_history(history);
         }
     }
@@ -53,7 +53,7 @@ impl<D: Disk> Quorum<D> {
     pub(super) fn attach_history(&self, message: &mut Message) {
         let stored = self.node.store().stored();
         if is_vote_request(message.inner()) {
-            message.history = History::of(stored);
+            message.history = stored.log_history();
         } else if is_from_leader(message.inner().get_msg_type())
             && let Some(own) =
                 stored.history.terms().last().filter(|last| last.term == message.term())
@@ -126,7 +126,7 @@ impl<D: Disk> Quorum<D> {
         let newer = theirs.voters.clone();
         // If this node became the only voter after the histories parted, both sides have changed
         // their voters. Only an operator can choose.
-        let ours = History::of(self.node.store().stored());
+        let ours = self.node.store().stored().log_history();
         if self.is_only_voter() && !ours.differs_at(history, self.voter_set().since) {
             self.diverge(peer, DivergenceCause::CommittedAlone { newer });
         } else {

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use raft::eraftpb::ConfChangeType;
 
-use super::super::message::{WireChange, encode};
+use super::super::layout::{WireChange, encode};
 use super::super::{MembershipChange, MembershipChangeError, NotLeader, Proposed};
 use super::{Quorum, kind_to_wire, to_conf_change};
 #[cfg(test)]

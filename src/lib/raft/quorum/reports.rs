@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft::StateRole;
 
-use super::super::history::History;
 use super::super::{DivergenceCause, QuorumReport};
 use super::Quorum;
 use crate::os::Disk;
@@ -45,7 +44,7 @@ impl<D: Disk> Quorum<D> {
         QuorumReport {
             voter_set: self.voter_set(),
             learners: self.learners(),
-            history: History::of(self.node.store().stored()),
+            history: self.node.store().stored().log_history(),
         }
     }
 

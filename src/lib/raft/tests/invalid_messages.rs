@@ -8,7 +8,7 @@ use crate::raft::{Message, RaftError};
 use crate::wire::codec::{Version, Wire as _, Writer};
 use crate::wire::sample::{Dice, Sample as _};
 
-use crate::raft::message::{WireEntry, WireMessage, WireSnapshot};
+use crate::raft::layout::{WireEntry, WireMessage, WireSnapshot};
 
 const FLEXIBLE: Version = Version { number: 0, flexible: true };
 

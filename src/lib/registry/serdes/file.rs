@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::imports::{self, read, type_by_extension};
 use super::payload::PayloadCodec;
-use super::{SerdeError, imports, split_message};
+use super::{SerdeError, split_message};
 use crate::registry::{
     Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to,
 };
 use crate::schema::{ResolvedReference, Schema, SchemaType, without_comments};
 use crate::types::CollectMap as _;
 
-const FILE_BYTES_MAX: usize = 16 << 20;
 const IMPORT_DEPTH_MAX: usize = 100;
 
 /// A command-line argument of the form `[bare:]FILE[#MESSAGE]`.
@@ -320,31 +319,6 @@ pub fn ensure_registered(
 
 fn invalid(path: &Path, reason: &dyn Display) -> SerdeError {
     SerdeError::Schema(format!("{}: {reason}", path.display()))
-}
-
-pub(super) fn read(path: &Path) -> io::Result<String> {
-    let reader: Box<dyn Read> = if path.as_os_str() == "-" {
-        Box::new(io::stdin())
-    } else {
-        Box::new(std::fs::File::open(path)?)
-    };
-    let mut bytes = Vec::new();
-    reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!(
-            "a schema file is limited to {} MiB",
-            FILE_BYTES_MAX >> 20
-        )));
-    }
-    crate::config::text::decode(&bytes)
-}
-
-pub(super) fn type_by_extension(path: &Path) -> Option<SchemaType> {
-    match path.extension()?.to_ascii_lowercase().to_str()? {
-        "avsc" => Some(SchemaType::Avro),
-        "proto" => Some(SchemaType::Protobuf),
-        _ => None,
-    }
 }
 
 /// Avro schemas are often saved as `.json` too. A type that both languages have, such as `string`,

@@ -1,11 +1,14 @@
 //! Finds the names that a schema file refers to, and the files that define them.
 
 use std::collections::BTreeSet;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use crate::schema::{Schema, SchemaError, SchemaType, without_comments};
+
+const FILE_BYTES_MAX: usize = 16 << 20;
 
 const AVRO_TYPES: &[&str] = &[
     "null", "boolean", "int", "long", "float", "double", "bytes", "string", "record", "error",
@@ -54,10 +57,10 @@ fn locate_avro(name: &str, directory: &Path) -> Option<PathBuf> {
     let siblings: BTreeSet<_> = entries.flatten().map(|entry| entry.path()).collect();
     let mut found = None;
     for path in siblings {
-        if !path.is_file() || super::file::type_by_extension(&path) != Some(SchemaType::Avro) {
+        if !path.is_file() || type_by_extension(&path) != Some(SchemaType::Avro) {
             continue;
         }
-        let Ok(text) = super::file::read(&path) else { continue };
+        let Ok(text) = read(&path) else { continue };
         let Ok(schema) = serde_json::from_str(&without_comments(&text)) else { continue };
         if avro_definition(&schema, "").as_deref() != Some(name) {
             continue;
@@ -131,5 +134,30 @@ fn relative_refs(schema: &Value, used: &mut BTreeSet<String>) {
         .chain(schema.as_object().into_iter().flat_map(|members| members.values()));
     for child in children {
         relative_refs(child, used);
+    }
+}
+
+pub(super) fn read(path: &Path) -> io::Result<String> {
+    let reader: Box<dyn Read> = if path.as_os_str() == "-" {
+        Box::new(io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path)?)
+    };
+    let mut bytes = Vec::new();
+    reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!(
+            "a schema file is limited to {} MiB",
+            FILE_BYTES_MAX >> 20
+        )));
+    }
+    crate::config::text::decode(&bytes)
+}
+
+pub(super) fn type_by_extension(path: &Path) -> Option<SchemaType> {
+    match path.extension()?.to_ascii_lowercase().to_str()? {
+        "avsc" => Some(SchemaType::Avro),
+        "proto" => Some(SchemaType::Protobuf),
+        _ => None,
     }
 }

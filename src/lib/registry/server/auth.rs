@@ -13,8 +13,8 @@ use subtle::ConstantTimeEq as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::error::{ApiError, ApiResult, Code};
+use super::grants::Grants;
 use super::lock;
-use super::permissions::Grants;
 use crate::client::{
     Client, ClientConfig, ClientError, CredentialSource, LoginMechanism, OAuthConfig, Password,
 };

@@ -9,10 +9,11 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+use super::definition::Definition;
 use super::error::{ApiError, ApiResult, Code};
 use super::id_file::IdFile;
 use super::read::{parse, parse_stored};
-use super::record::{Definition, Setting, StoredVersion};
+use super::record::{Setting, StoredVersion};
 use super::request::{HIDDEN_SUBJECT, Request};
 use super::state::State;
 use super::{guid, metadata, settings};

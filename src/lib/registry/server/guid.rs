@@ -3,7 +3,7 @@
 use md5::{Digest as _, Md5};
 use serde_json::Value;
 
-use super::record::Definition;
+use super::definition::Definition;
 use crate::registry::model::Guid;
 
 /// Returns Confluent's GUID if `salt` is empty.

@@ -10,8 +10,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::definition::Definition;
 use super::guid;
-use super::record::Definition;
 use super::state::State;
 use crate::registry::model::{Version, qualify};
 

@@ -3,8 +3,10 @@
 mod auth;
 mod authorizer;
 mod candidate;
+mod definition;
 mod delete;
 mod error;
+mod grants;
 mod guid;
 mod id_file;
 mod metadata;

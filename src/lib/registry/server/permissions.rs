@@ -5,26 +5,17 @@
 //! notes the resource. The router then fetches what is missing, and runs the handler again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Mutex;
 
 use super::auth::{Authenticator, Caller};
 use super::error::{ApiResult, Code};
+use super::grants::{Grants, Resource};
 use super::lock;
 use crate::client::{AclOperation, ClientError};
 use crate::registry::model::Subject;
 use crate::types::TopicName;
 
 const CACHED_RESOURCES_MAX: usize = 10_000;
-
-/// The operations that the ACLs allow one user.
-pub type Grants = BTreeMap<Resource, Vec<AclOperation>>;
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Resource {
-    Cluster,
-    Topic(TopicName),
-}
 
 /// The permissions of one request.
 pub struct Permissions {
@@ -121,13 +112,4 @@ fn requirement(operation: AclOperation, subject: &str) -> Option<(AclOperation, 
     Some(topic.map_or((AclOperation::Alter, Resource::Cluster), |topic| {
         (operation, Resource::Topic(topic))
     }))
-}
-
-impl fmt::Display for Resource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Resource::Cluster => f.write_str("the cluster"),
-            Resource::Topic(name) => write!(f, "topic '{name}'"),
-        }
-    }
 }

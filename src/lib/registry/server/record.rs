@@ -1,13 +1,12 @@
 //! The records of the `_schemas` topic, in Confluent's format.
 
-use std::sync::OnceLock;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
+use super::definition::Definition;
 use super::guid;
-use crate::registry::model::{Guid, SchemaText, SubjectVersion, integer, split_context, string};
+use crate::registry::model::{Guid, SubjectVersion, integer, split_context, string};
 use crate::schema::SchemaType;
 
 /// The header that saves parsing a stored schema to compare it. Change the name whenever
@@ -43,18 +42,6 @@ pub struct Record {
     /// `None` is a tombstone.
     pub value: Option<Value>,
     pub fingerprint: Option<String>,
-}
-
-/// Everything that a schema id stands for.
-#[derive(Clone, Debug)]
-pub struct Definition {
-    pub text: SchemaText,
-    /// An object or null. Clients interpret it.
-    pub metadata: Value,
-    /// An object or null. Clients run the rules.
-    pub rule_set: Value,
-    /// A digest of `Schema::identity`; `None` inside if the schema does not parse.
-    pub fingerprint: OnceLock<Option<String>>,
 }
 
 /// The value of a [`Key::Schema`] record.
@@ -117,18 +104,6 @@ impl Key {
 impl Record {
     pub fn new(key: Key, value: Option<Value>) -> Record {
         Record { key, value, fingerprint: None }
-    }
-}
-
-impl Definition {
-    /// Takes the metadata and the rules from `object`.
-    pub fn new(text: SchemaText, object: &Value) -> Definition {
-        Definition {
-            text,
-            metadata: object["metadata"].clone(),
-            rule_set: object["ruleSet"].clone(),
-            fingerprint: OnceLock::new(),
-        }
     }
 }
 

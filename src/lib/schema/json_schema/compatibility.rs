@@ -13,9 +13,9 @@ use std::ops::ControlFlow;
 use regex::{Regex, RegexBuilder};
 use serde_json::{Number, Value};
 
-use super::cost::size_of_value;
 use super::graph::Graph;
 use super::shape::{Shape, ShapeId, Shapes, Subschema};
+use super::size::size_of_value;
 use crate::schema::comparison::{Comparison, Reasons};
 use crate::schema::error::excerpt;
 use crate::schema::{CompatibilityPolicy, Incompatibility};

@@ -128,7 +128,7 @@ pub(super) fn read(text: &str) -> Result<Value, SchemaError> {
     {
         members.insert("$schema".to_owned(), DEFAULT_DRAFT.into());
     }
-    super::cost::check_document(&value)?;
+    super::size::check_document(&value)?;
     adapt::adapt(&mut value);
     Ok(value)
 }
@@ -138,7 +138,7 @@ fn check_meta_schema(document: &Value) -> Result<(), SchemaError> {
     jsonschema::meta::validate(&document).map_err(|error| {
         SchemaError::new(format!(
             "invalid JSON Schema: {}",
-            super::validate::explain(&error, &document)
+            super::explain::explain(&error, &document)
         ))
     })
 }

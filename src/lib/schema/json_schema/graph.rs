@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use jsonschema::{Draft, ReferencingError, Registry};
 use serde_json::Value;
 
-use super::cost::size_of_value;
 use super::documents::Documents;
+use super::size::size_of_value;
 use super::{java_pattern, opaque};
 use crate::schema::error::excerpt;
 use crate::schema::{Origin, SchemaError};

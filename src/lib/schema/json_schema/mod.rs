@@ -6,9 +6,11 @@ mod cells;
 mod compatibility;
 mod cost;
 mod documents;
+mod explain;
 mod graph;
 mod java_pattern;
 mod shape;
+mod size;
 mod validate;
 
 use std::sync::OnceLock;

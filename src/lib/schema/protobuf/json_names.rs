@@ -6,18 +6,16 @@
 use std::collections::HashMap;
 
 use prost_reflect::prost::Message as _;
-use prost_reflect::prost_types::{DescriptorProto, FieldDescriptorProto};
+use prost_reflect::prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 
 use super::camel_case;
-use super::source::Source;
 
 /// Makes the name of each such field its JSON name. Two equal `json_name` options remain an error,
 /// as in `protoc`.
-pub(super) fn make_distinct(source: &mut Source) {
+pub(super) fn make_distinct(descriptor: &mut FileDescriptorProto, encoded: Option<&mut Vec<u8>>) {
     let mut is_changed = false;
-    let mut pending: Vec<&mut DescriptorProto> =
-        source.descriptor.message_type.iter_mut().collect();
+    let mut pending: Vec<&mut DescriptorProto> = descriptor.message_type.iter_mut().collect();
     while let Some(message) = pending.pop() {
         if rename_conflicts(&mut message.field) {
             is_changed = true;
@@ -26,10 +24,10 @@ pub(super) fn make_distinct(source: &mut Source) {
     }
     // Unlike the descriptor, a dynamic message keeps the custom options of the encoded file.
     if is_changed
-        && let Some(encoded) = &mut source.encoded
-        && let Ok(mut file) = DynamicMessage::decode(source.descriptor.descriptor(), &encoded[..])
+        && let Some(encoded) = encoded
+        && let Ok(mut file) = DynamicMessage::decode(descriptor.descriptor(), &encoded[..])
     {
-        copy_json_names(&source.descriptor.message_type, children(&mut file, "message_type"));
+        copy_json_names(&descriptor.message_type, children(&mut file, "message_type"));
         *encoded = file.encode_to_vec();
     }
 }

@@ -75,7 +75,7 @@ impl Source {
             file.dependency.push(CONFLUENT_META.to_owned());
         }
         if matches!(file.syntax(), "" | "proto2") {
-            json_names::make_distinct(&mut source);
+            json_names::make_distinct(&mut source.descriptor, source.encoded.as_mut());
         }
         Ok(source)
     }

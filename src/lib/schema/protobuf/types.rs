@@ -7,7 +7,7 @@ use prost_reflect::prost::encoding::WireType;
 use prost_reflect::{Cardinality, FileDescriptor, Kind, MessageDescriptor, Syntax};
 
 use super::print::type_name;
-use super::well_known::JsonForm;
+use super::well_known::{JsonForm, ScalarForm};
 use crate::schema::DataError;
 use crate::types::OrderBy as _;
 
@@ -211,5 +211,37 @@ pub(super) fn deeper(depth: usize) -> Result<usize, DataError> {
         Ok(depth + 1)
     } else {
         Err(DataError::new(format!("at most {DEPTH_MAX} levels of nested messages"), "more"))
+    }
+}
+
+impl JsonForm {
+    /// Goes by the file name, because a schema can declare its own `google.protobuf.Any` but cannot
+    /// replace the file.
+    fn of(message: &MessageDescriptor, fields: &[Field]) -> JsonForm {
+        match (message.parent_file().name().strip_prefix("google/protobuf/"), message.name()) {
+            (Some("wrappers.proto"), _) | (Some("struct.proto"), "Struct" | "ListValue") => {
+                JsonForm::Unwrapped
+            }
+            (Some("struct.proto"), "Value") => JsonForm::Value,
+            (Some("any.proto"), _) => JsonForm::Any,
+            (Some("timestamp.proto"), _) => JsonForm::Scalar(ScalarForm::Timestamp),
+            (Some("duration.proto"), _) => JsonForm::Scalar(ScalarForm::Duration),
+            (Some("field_mask.proto"), _) => JsonForm::Scalar(ScalarForm::FieldMask),
+            _ => {
+                let declared = fields.iter().map(|field| {
+                    (field.number, (field.shape == Shape::Implicit).then_some(&field.kind))
+                });
+                let is_decimal = declared.eq([
+                    (1, Some(&Kind::Bytes)),
+                    (2, Some(&Kind::Uint32)),
+                    (3, Some(&Kind::Int32)),
+                ]);
+                if is_decimal && message.full_name() == "confluent.type.Decimal" {
+                    JsonForm::Scalar(ScalarForm::Decimal)
+                } else {
+                    JsonForm::Object
+                }
+            }
+        }
     }
 }

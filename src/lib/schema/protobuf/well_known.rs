@@ -2,9 +2,8 @@
 
 use prost_reflect::prost::Message;
 use prost_reflect::prost::encoding::{bytes, int32, uint32};
-use prost_reflect::{Kind, MessageDescriptor, prost_types};
+use prost_reflect::prost_types;
 
-use super::types::{Field, Shape};
 use crate::schema::avro::decimal::Decimal;
 use crate::schema::json::write_scalar;
 
@@ -31,38 +30,6 @@ pub(super) enum ScalarForm {
     Duration,
     FieldMask,
     Decimal,
-}
-
-impl JsonForm {
-    /// Goes by the file name, because a schema can declare its own `google.protobuf.Any` but cannot
-    /// replace the file.
-    pub fn of(message: &MessageDescriptor, fields: &[Field]) -> JsonForm {
-        match (message.parent_file().name().strip_prefix("google/protobuf/"), message.name()) {
-            (Some("wrappers.proto"), _) | (Some("struct.proto"), "Struct" | "ListValue") => {
-                JsonForm::Unwrapped
-            }
-            (Some("struct.proto"), "Value") => JsonForm::Value,
-            (Some("any.proto"), _) => JsonForm::Any,
-            (Some("timestamp.proto"), _) => JsonForm::Scalar(ScalarForm::Timestamp),
-            (Some("duration.proto"), _) => JsonForm::Scalar(ScalarForm::Duration),
-            (Some("field_mask.proto"), _) => JsonForm::Scalar(ScalarForm::FieldMask),
-            _ => {
-                let declared = fields.iter().map(|field| {
-                    (field.number, (field.shape == Shape::Implicit).then_some(&field.kind))
-                });
-                let is_decimal = declared.eq([
-                    (1, Some(&Kind::Bytes)),
-                    (2, Some(&Kind::Uint32)),
-                    (3, Some(&Kind::Int32)),
-                ]);
-                if is_decimal && message.full_name() == "confluent.type.Decimal" {
-                    JsonForm::Scalar(ScalarForm::Decimal)
-                } else {
-                    JsonForm::Object
-                }
-            }
-        }
-    }
 }
 
 impl ScalarForm {

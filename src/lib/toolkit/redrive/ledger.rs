@@ -12,11 +12,10 @@ use crate::client::{ClientError, ErrorCode, Isolation, NewTopic, TopicInfo};
 use crate::toolkit::error::Context as _;
 use crate::toolkit::format::text::list_of;
 use crate::toolkit::range_reader::Ranges;
+use crate::toolkit::state_topics::LEDGER_PREFIX;
 use crate::toolkit::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition};
 
-/// The start of the name of every ledger topic.
-pub const LEDGER_PREFIX: &str = "__klog-redrive-";
 /// Keeps a value below 400 KB even if every second offset was sent.
 const BLOCK_OFFSETS: i64 = 16_384;
 /// The part of the topic's name that fits into the ledger's name, together with a checksum.

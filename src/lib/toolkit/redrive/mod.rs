@@ -23,7 +23,6 @@ use crate::client::{Consumer, ConsumerRecord, Fetched, Isolation, TopicInfo};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 pub(crate) use headers::{ErrorHeaders, is_error_header};
 pub use headers::{binary_number, is_dead_letter};
-pub use ledger::LEDGER_PREFIX;
 use ledger::OffsetSet;
 use newer_state::{LetterId, NewerState};
 use target::Target;

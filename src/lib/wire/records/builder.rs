@@ -3,7 +3,8 @@
 use super::header::crc_of;
 use super::record::{varint_len, write_varint};
 use super::{
-    Attributes, BatchHeader, BatchMut, Compression, HEADER_LEN, Header, PREFIX_LEN, compress,
+    Attributes, BatchHeader, BatchMut, Compression, HEADER_LEN, Header, PREFIX_LEN, ProducerStamp,
+    compress,
 };
 
 /// The options of a [`BatchBuilder`].
@@ -22,22 +23,6 @@ impl Default for BatchOptions {
     fn default() -> Self {
         BatchOptions { compression: Compression::None, level: None, bytes_max: i32::MAX as usize }
     }
-}
-
-/// The fields by which a broker deduplicates an idempotent producer's batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ProducerStamp {
-    /// The producer id.
-    pub id: i64,
-    /// The producer epoch.
-    pub epoch: i16,
-    /// The sequence number of the batch's first record.
-    pub base_sequence: i32,
-}
-
-impl ProducerStamp {
-    /// The values in a batch from a producer that is not idempotent.
-    pub const NONE: ProducerStamp = ProducerStamp { id: -1, epoch: -1, base_sequence: -1 };
 }
 
 /// The record does not fit. Finish the batch and start another.

@@ -310,7 +310,7 @@ impl<'a> BatchMut<'a> {
 
     /// Sets the producer id, epoch and base sequence, so that a batch can be retried under a new
     /// producer id without being rebuilt.
-    pub fn set_producer(&mut self, producer: super::ProducerStamp) {
+    pub fn set_producer(&mut self, producer: ProducerStamp) {
         self.set(PRODUCER_ID_AT, producer.id.to_be_bytes());
         self.set(PRODUCER_EPOCH_AT, producer.epoch.to_be_bytes());
         self.set(BASE_SEQUENCE_AT, producer.base_sequence.to_be_bytes());
@@ -321,4 +321,20 @@ impl<'a> BatchMut<'a> {
         let crc = crc_of(self.bytes);
         self.set(CRC_AT, crc.to_be_bytes());
     }
+}
+
+/// The fields by which a broker deduplicates an idempotent producer's batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProducerStamp {
+    /// The producer id.
+    pub id: i64,
+    /// The producer epoch.
+    pub epoch: i16,
+    /// The sequence number of the batch's first record.
+    pub base_sequence: i32,
+}
+
+impl ProducerStamp {
+    /// The values in a batch from a producer that is not idempotent.
+    pub const NONE: ProducerStamp = ProducerStamp { id: -1, epoch: -1, base_sequence: -1 };
 }

@@ -23,6 +23,7 @@
 
 mod batch;
 mod builder;
+mod codec;
 mod compression;
 mod control;
 mod header;
@@ -35,12 +36,13 @@ mod tests;
 mod zstandard;
 
 pub use batch::{BatchView, Batches, DecompressedBatch, split_batches};
-pub use builder::{BatchBuilder, BatchFull, BatchOptions, ProducerStamp};
-pub use compression::{Compression, compress, decompress};
+pub use builder::{BatchBuilder, BatchFull, BatchOptions};
+pub use codec::Compression;
+pub use compression::{compress, decompress};
 pub use control::{ControlType, control_batch};
 pub use header::{
     Attributes, BatchEndFinder, BatchHeader, BatchMut, HEADER_LEN, MAGIC_AT, PREFIX_LEN,
-    TimestampType,
+    ProducerStamp, TimestampType,
 };
 pub use legacy::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter, ends_inside_field};

@@ -1,9 +1,6 @@
 //! The arguments and help of `klog bench`.
 
-use klog::types::limits;
-
-use super::{consume, failover, latency, produce};
-use crate::args::{self, InvalidValue};
+use super::{consume, failover, latency, produce, value_size};
 use crate::command::{Resource, Subcommand};
 
 #[derive(clap::Args)]
@@ -124,15 +121,4 @@ fn latency_command() -> Subcommand {
             "klog bench latency --rate 5000 -c 50000",
             "Run for ten seconds at 5000 records per second",
         )])
-}
-
-/// Parses `--size`.
-pub fn value_size(text: &str) -> Result<usize, InvalidValue> {
-    match args::integer(text)? {
-        size @ ..=limits::FRAME_BYTES_MAX => Ok(size),
-        _ => Err(InvalidValue::new(format!(
-            "the maximum request size is {} bytes",
-            limits::FRAME_BYTES_MAX
-        ))),
-    }
 }

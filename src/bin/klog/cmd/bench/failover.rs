@@ -13,8 +13,7 @@ use klog::cluster::{Cluster, ClusterError, Home, TemporaryCluster, named_by_envi
 use klog::types::{BrokerId, TopicName};
 use serde::Serialize;
 
-use super::command::value_size;
-use super::{create_topic, delete_topic, for_each_value, lock};
+use super::{create_topic, delete_topic, for_each_value, lock, value_size};
 use crate::cmd::cluster::{current_exe, interruptible, runtime, select_home};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;

@@ -15,9 +15,10 @@ use klog::client::{
     PushError, TopicWriter,
 };
 use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
-use klog::types::{TopicName, TopicPartition};
+use klog::types::{TopicName, TopicPartition, limits};
 use serde::Serialize;
 
+use crate::args::{self, InvalidValue};
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::report::count_of;
@@ -672,4 +673,15 @@ fn value_at(payload: &[u8], size: usize, number: u64) -> &[u8] {
 
 fn lock<T>(stats: &Mutex<T>) -> MutexGuard<'_, T> {
     stats.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Parses `--size`.
+fn value_size(text: &str) -> Result<usize, InvalidValue> {
+    match args::integer(text)? {
+        size @ ..=limits::FRAME_BYTES_MAX => Ok(size),
+        _ => Err(InvalidValue::new(format!(
+            "the maximum request size is {} bytes",
+            limits::FRAME_BYTES_MAX
+        ))),
+    }
 }

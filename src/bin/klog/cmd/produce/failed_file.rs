@@ -8,6 +8,7 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use klog::toolkit::format::input::Framing;
 use nix::libc::PIPE_BUF;
 
 use super::options::Input;
@@ -204,4 +205,13 @@ fn is_piped(input: &Input, only_open: bool) -> bool {
             .iter()
             .any(|path| if path.as_os_str() == "-" { stdin() } else { is_pipe(path.metadata()) }),
     }
+}
+
+/// Returns the text of a rejected record. A CSV row includes the line breaks before it.
+pub(super) fn without_leading_line_breaks<'i>(framing: &Framing, input: &'i [u8]) -> &'i [u8] {
+    if !framing.is_text() {
+        return input;
+    }
+    let start = input.iter().take_while(|byte| b"\r\n".contains(byte)).count();
+    &input[start..]
 }

@@ -8,7 +8,7 @@ use klog::toolkit::format::input::{
     Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser,
 };
 
-use super::failed_file::InputProgress;
+use super::failed_file::{InputProgress, without_leading_line_breaks};
 use super::options::{Input, Options};
 use super::origins::LineRun;
 use super::sink::Sink;
@@ -371,15 +371,6 @@ impl Feeder<'_, '_> {
         }
         Ok(None)
     }
-}
-
-/// Returns the text of a rejected record. A CSV row includes the line breaks before it.
-pub(super) fn without_leading_line_breaks<'i>(framing: &Framing, input: &'i [u8]) -> &'i [u8] {
-    if !framing.is_text() {
-        return input;
-    }
-    let start = input.iter().take_while(|byte| b"\r\n".contains(byte)).count();
-    &input[start..]
 }
 
 /// Returns how far to search for the end of a record. One that is only slightly too large should

@@ -15,7 +15,7 @@ use klog::toolkit::format::record::InputRecord;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::encoding::RecordEncoder;
-use super::input::without_leading_line_breaks;
+use super::failed_file::without_leading_line_breaks;
 use super::options::Options;
 use super::stdout::BackgroundStdout;
 use super::tracker::{self, DeliveryTracker};

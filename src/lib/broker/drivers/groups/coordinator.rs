@@ -16,7 +16,8 @@ use crate::broker::storage::partition::{WriteError, Written};
 use crate::broker::telemetry::changes::log_rebalances;
 use crate::broker::telemetry::incidents::Incident;
 use crate::group::{
-    AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket,
+    AppendFailure, AppendId, ClusterView, Effect, Event, GroupError, Groups, JoinRejection, Now,
+    Record, Reply, Ticket,
 };
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
@@ -25,7 +26,7 @@ use crate::share::ShareGroups;
 use crate::types::{Clock as _, Tick};
 use crate::wire::records::ProducerStamp;
 
-use super::{GroupService, group_config, replay, share};
+use super::{GroupService, group_config, replay};
 
 /// The state of all groups in one partition of `__consumer_offsets`.
 pub struct Core {
@@ -158,7 +159,7 @@ impl Coordinator<GroupService> {
             let mut state = self.lock()?;
             let ticket = state.next_ticket();
             let event = event(ticket);
-            if let Some(rejection) = share::id_conflict(&state.core, &event) {
+            if let Some(rejection) = id_conflict(&state.core, &event) {
                 return Ok(rejection);
             }
             if let Some(reply) = self.run_steps(service, &mut state, event, Some((ticket, txn))) {
@@ -373,6 +374,26 @@ fn commit_failure(why: CommitError) -> AppendFailure {
         CommitError::NotLeader => AppendFailure::NotLeader,
         CommitError::NotReplicated => AppendFailure::NotReplicated,
         CommitError::Storage => AppendFailure::Storage,
+    }
+}
+
+/// Returns the error reply for an event that would create a consumer group with the id of a share
+/// group.
+fn id_conflict(core: &Core, event: &Event) -> Option<Reply> {
+    // Both kinds can exist if a broker without share groups was the coordinator in between.
+    let is_taken = |id: &str| core.share.get(id).is_some() && !core.groups.contains(id);
+    match event {
+        Event::Join(_, join) if is_taken(&join.group) => Some(Reply::Join(Err(JoinRejection {
+            member: join.member.clone(),
+            error: GroupError::InconsistentProtocol,
+        }))),
+        Event::ConsumerHeartbeat(_, beat) if is_taken(&beat.group) => {
+            Some(Reply::ConsumerHeartbeat(Err(GroupError::GroupNotFound)))
+        }
+        Event::Commit(_, commit) if is_taken(&commit.sender.group) => {
+            Some(Reply::Commit(Err(GroupError::GroupNotFound)))
+        }
+        _ => None,
     }
 }
 

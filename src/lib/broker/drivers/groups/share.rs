@@ -14,7 +14,7 @@ use crate::broker::telemetry::incidents::Incident;
 use crate::config::Settings;
 use crate::config::share::ShareConfig;
 use crate::controller::Resource;
-use crate::group::{Event, Expulsion, GroupError, Groups, JoinRejection, Reply};
+use crate::group::{Expulsion, Groups};
 use crate::share::{Environment, ShareError, ShareGroups};
 use crate::types::{Clock as _, Tick, TopicId};
 use crate::wire::share_records::ShareRecord;
@@ -132,26 +132,6 @@ impl Coordinator<GroupService> {
         let result = step(&mut core.share, &mut env);
         service.coordinators().schedule(GroupService::next_deadline(core));
         result
-    }
-}
-
-/// Returns the error reply for an event that would create a consumer group with the id of a share
-/// group.
-pub(super) fn id_conflict(core: &Core, event: &Event) -> Option<Reply> {
-    // Both kinds can exist if a broker without share groups was the coordinator in between.
-    let is_taken = |id: &str| core.share.get(id).is_some() && !core.groups.contains(id);
-    match event {
-        Event::Join(_, join) if is_taken(&join.group) => Some(Reply::Join(Err(JoinRejection {
-            member: join.member.clone(),
-            error: GroupError::InconsistentProtocol,
-        }))),
-        Event::ConsumerHeartbeat(_, beat) if is_taken(&beat.group) => {
-            Some(Reply::ConsumerHeartbeat(Err(GroupError::GroupNotFound)))
-        }
-        Event::Commit(_, commit) if is_taken(&commit.sender.group) => {
-            Some(Reply::Commit(Err(GroupError::GroupNotFound)))
-        }
-        _ => None,
     }
 }
 

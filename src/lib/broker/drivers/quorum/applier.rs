@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 
 use crate::broker::error::{MetadataError, PartitionsError};
 use crate::broker::state::metadata::Metadata;
@@ -23,30 +22,8 @@ use crate::host::simulated::probes::Branch;
 use crate::host::thread::{Receiver, Sender};
 use crate::types::{SystemClock, Uuid, backoff, limits};
 
-use super::roles::SequencedRole;
+use super::applier_command::ApplierCommand;
 use super::{QuorumHandle, applied_index, driver, entry};
-
-/// A command for the applier thread. Commands run in order.
-pub enum ApplierCommand {
-    /// Replace the image with a snapshot.
-    Restore {
-        /// The last index that the snapshot includes.
-        index: u64,
-        /// The encoded snapshot.
-        state: Bytes,
-    },
-    /// Apply a committed entry.
-    Commit { index: u64, entry: Bytes },
-    /// Publish a leader change, after all entries that were committed before it.
-    Role(SequencedRole),
-    /// Encode the image as a snapshot and send it to the Raft driver.
-    Snapshot,
-    /// Open the partitions. Until then, only the image is updated. The reply lists the logs that
-    /// have or may have lost records.
-    Open(oneshot::Sender<Result<IncompleteLogs, PartitionsError>>),
-    /// End the thread.
-    Stop,
-}
 
 /// The sender of commands to the applier thread.
 pub type ApplierInbox = Sender<ApplierCommand>;

@@ -25,7 +25,9 @@ use super::QuorumHandle;
 use super::control_codec::{
     auto_create_command, heartbeat_to_wire, index_of, reply_of, to_request,
 };
-use super::controller::{BrokerHeartbeat, CommandResult, ControllerRequest, HeartbeatReply};
+use super::controller_request::{
+    BrokerHeartbeat, CommandResult, ControllerRequest, HeartbeatReply,
+};
 
 /// How long a broker's own command is retried, across controller changes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);

@@ -17,7 +17,7 @@ use crate::wire::api::k30001_control::{
 };
 use crate::wire::error::ErrorCode;
 
-use super::controller::{BrokerHeartbeat, CommandResult, Intent};
+use super::controller_request::{BrokerHeartbeat, CommandResult, Intent};
 
 /// The value of `clean_epoch` for [`LogCondition::Gone`].
 const LOGS_GONE: i64 = -2;

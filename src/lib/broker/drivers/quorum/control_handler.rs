@@ -8,7 +8,7 @@ use crate::wire::api::k30001_control::{
 
 use super::ControllerClient;
 use super::control_codec::{PeerRequest, done, parse_request, to_response};
-use super::controller::{BrokerHeartbeat, HeartbeatReply};
+use super::controller_request::{BrokerHeartbeat, HeartbeatReply};
 
 /// Handles a peer's Control request. Returns `None` if the request is invalid.
 pub async fn handle_control(

@@ -29,7 +29,7 @@ use crate::raft::{
 use crate::types::{BrokerId, limits};
 use crate::wire::api::k30000_raft::RaftRequest;
 
-use super::applier;
+use super::applier_command::ApplierCommand;
 use super::recovery::{self, Diverged};
 use super::roles::{Role, Roles};
 
@@ -134,7 +134,7 @@ pub struct Driver {
     /// The queue to the applier. It needs no bound: the controller proposes one entry at a time, so
     /// the queue holds only the committed entries that this node has not applied yet, which Raft
     /// keeps in memory anyway.
-    pub applier: Sender<applier::ApplierCommand>,
+    pub applier: Sender<ApplierCommand>,
     pub peers: Arc<Peers>,
     /// Publishes the leader and the members.
     pub roles: Arc<Roles>,
@@ -353,11 +353,11 @@ impl Driver {
                     Ok(())
                 }
                 Output::Restore { index, state } => {
-                    self.applier.send(applier::ApplierCommand::Restore { index, state })
+                    self.applier.send(ApplierCommand::Restore { index, state })
                 }
                 Output::Commit { index, term: _, entry } => {
                     memory.has_new_entries = true;
-                    self.applier.send(applier::ApplierCommand::Commit { index, entry })
+                    self.applier.send(ApplierCommand::Commit { index, entry })
                 }
                 Output::Role { leader, term, is_active_leader } => {
                     self.change_role(Role { leader, term, is_active_leader, before: None }, memory)
@@ -385,7 +385,7 @@ impl Driver {
         &self,
         mut role: Role,
         state: &mut LoopState,
-    ) -> Result<(), SendError<applier::ApplierCommand>> {
+    ) -> Result<(), SendError<ApplierCommand>> {
         let Role { leader, term, is_active_leader, .. } = role;
         if let Some(leader) = leader.filter(|leader| is_active_leader || *leader != self.me) {
             tracing::info!(
@@ -410,15 +410,12 @@ impl Driver {
         if !is_active_leader {
             self.roles.publish(role);
         }
-        self.applier.send(applier::ApplierCommand::Role(role))
+        self.applier.send(ApplierCommand::Role(role))
     }
 
-    fn request_snapshot(
-        &self,
-        state: &mut LoopState,
-    ) -> Result<(), SendError<applier::ApplierCommand>> {
+    fn request_snapshot(&self, state: &mut LoopState) -> Result<(), SendError<ApplierCommand>> {
         state.snapshot_requested = true;
         state.has_new_entries = false;
-        self.applier.send(applier::ApplierCommand::Snapshot)
+        self.applier.send(ApplierCommand::Snapshot)
     }
 }

@@ -17,7 +17,7 @@ use crate::types::limits::DISK_STALL_MIN;
 use crate::types::{BrokerId, TopicPartition};
 
 use super::QuorumHandle;
-use super::controller::Intent;
+use super::controller_request::Intent;
 
 /// Tracks the health of the disk and of the metadata applier between heartbeats.
 pub struct HealthCheck {

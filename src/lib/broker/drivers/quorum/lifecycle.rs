@@ -30,10 +30,11 @@ use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
 use crate::types::{BrokerEpoch, BrokerId, Clock as _, SystemClock, backoff};
 use crate::wire::api::k30006_broker_report::LogEpoch;
 
-use super::controller::{BrokerHeartbeat, HeartbeatReply, Intent};
+use super::applier_command::ApplierCommand;
+use super::controller_request::{BrokerHeartbeat, HeartbeatReply, Intent};
 use super::driver::DriverCommand;
 use super::health::HealthCheck;
-use super::{ControllerClient, QuorumHandle, Role, applier, recovery, voters};
+use super::{ControllerClient, QuorumHandle, Role, recovery, voters};
 
 /// How long a node waits for its registration before it logs a warning.
 const WAITING_WARN_AFTER: Duration = Duration::from_secs(5);
@@ -123,7 +124,7 @@ impl Lifecycle {
         self.wait_for_clocks().await;
         let (reply, opened) = oneshot::channel();
         let mut incomplete = IncompleteLogs::default();
-        let sent = self.quorum.applier.send(applier::ApplierCommand::Open(reply)).is_ok();
+        let sent = self.quorum.applier.send(ApplierCommand::Open(reply)).is_ok();
         if sent && let Ok(opened) = opened.await {
             incomplete = opened?;
         }

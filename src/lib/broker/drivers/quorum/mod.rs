@@ -3,6 +3,7 @@
 //! * `driver`: the thread that runs Raft.
 //! * `applier`: the thread that applies committed entries.
 //! * `controller`: the task that decides commands while this node is the leader.
+//! * `applier_command`, `controller_request`: what the others may ask of those two.
 //! * `client`: sends commands to the controller, wherever it is.
 //! * `control_codec`, `control_handler`: encode those commands, and serve the ones that peers send.
 //! * `confirm`: proves that this node's metadata is current.
@@ -15,11 +16,13 @@
 
 mod applied_index;
 mod applier;
+mod applier_command;
 mod client;
 mod confirm;
 mod control_codec;
 mod control_handler;
 mod controller;
+mod controller_request;
 mod driver;
 mod elections;
 mod entry;
@@ -82,6 +85,8 @@ use crate::types::files::QUORUM;
 use crate::types::{BrokerId, Uuid, join_host_port, limits};
 
 use applier::{Applier, ApplierInbox};
+use applier_command::ApplierCommand;
+use controller_request::ControllerRequest;
 use driver::{Driver, DriverInbox, DriverQueue, TICK};
 use roles::Roles;
 
@@ -100,7 +105,7 @@ pub struct QuorumHandle {
     pub(crate) driver: DriverInbox,
     pub(crate) roles: Arc<Roles>,
     applier: ApplierInbox,
-    controller: mpsc::Sender<controller::ControllerRequest>,
+    controller: mpsc::Sender<ControllerRequest>,
     failed: watch::Sender<Option<String>>,
     /// A random id of this process, which distinguishes it from earlier runs of the node.
     incarnation: Uuid,
@@ -135,8 +140,8 @@ type HeartbeatAck = (Range<Instant>, u64);
 pub struct QuorumParts {
     quorum: Quorum<DirDisk>,
     driver: DriverQueue,
-    applier: Receiver<applier::ApplierCommand>,
-    controller: mpsc::Receiver<controller::ControllerRequest>,
+    applier: Receiver<ApplierCommand>,
+    controller: mpsc::Receiver<ControllerRequest>,
 }
 
 // Users of earlier klog releases may rely on these auto traits. Only the async locks lack them,
@@ -332,7 +337,7 @@ pub fn start(
     publisher: Publisher,
     supervisor: &Supervisor,
     parts: QuorumParts,
-) -> io::Result<mpsc::Receiver<controller::ControllerRequest>> {
+) -> io::Result<mpsc::Receiver<ControllerRequest>> {
     let QuorumParts { quorum, driver, applier, controller } = parts;
     let Publisher { metadata, peers, partitions, .. } = &publisher;
     let handle = publisher.quorum.clone();
@@ -356,7 +361,7 @@ pub fn start(
     let drive = async move {
         run_thread(&own, &watching, "the Raft driver", Box::pin(work.run())).await;
         // Nothing more can be committed, so the applier stops too.
-        let _ = own.applier.send(applier::ApplierCommand::Stop);
+        let _ = own.applier.send(ApplierCommand::Stop);
     };
     let driving = thread::start("klog-quorum", Box::pin(drive))?;
 

@@ -8,14 +8,14 @@
 //! A node that acted as the only voter of a cluster with newer voters needs no operator. It marks
 //! its quorum directory as outdated, and the next start renames it.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use crate::os::{replace_file, sync_dir};
 use crate::raft::{Divergence, DivergenceCause};
+use crate::types::BrokerId;
 use crate::types::files::{DIVERGED_QUORUM, OUTDATED, QUORUM};
-
-use super::voters::list;
 
 /// The reason why a node stops, with the recovery steps.
 #[derive(Debug)]
@@ -117,4 +117,8 @@ pub(super) fn finish(data: &Path) -> io::Result<()> {
     sync_dir(data)?;
     fs::rename(data.join(DIVERGED_QUORUM), kept)?;
     sync_dir(data)
+}
+
+pub(super) fn list(ids: &BTreeSet<BrokerId>) -> String {
+    ids.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(",")
 }

@@ -13,6 +13,7 @@ use crate::wire::error::ErrorCode;
 
 use super::ControllerClient;
 use super::driver::DriverCommand;
+use super::recovery::list;
 
 /// How long the nodes have to show that they are alive and have caught up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -212,8 +213,4 @@ pub(super) fn peers_mismatch(
              --peers, or run {commands}"
         )
     })
-}
-
-pub(super) fn list(ids: &BTreeSet<BrokerId>) -> String {
-    ids.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(",")
 }

@@ -17,7 +17,6 @@ use crate::types::{Offset, TopicName, TopicPartition};
 
 use super::Table;
 use super::start_markers::StartMarkers;
-use super::startup::DirectoryScan;
 
 /// When more deleted topic names than this have accumulated, the files are rewritten and the names
 /// are forgotten.
@@ -373,4 +372,12 @@ fn entry(which: Checkpoint, offsets: ReplicaOffsets) -> Option<Offset> {
             Some(offsets.cleaned_to).filter(|cleaned_to| *cleaned_to > Offset::ZERO)
         }
     }
+}
+
+/// The result of [`Partitions::scan_directories`](super::Partitions::scan_directories).
+pub(super) struct DirectoryScan {
+    /// The assigned partitions that have a directory.
+    pub(super) present: BTreeSet<TopicPartition>,
+    /// The assigned partitions that have a checkpoint entry but a missing or emptied directory.
+    pub(super) missing: BTreeSet<TopicPartition>,
 }

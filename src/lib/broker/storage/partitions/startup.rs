@@ -15,7 +15,7 @@ use crate::log::{
 use crate::types::files::DIVERGED_QUORUM;
 use crate::types::{BrokerId, Clock, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
-use super::checkpoints::CheckpointedOffsets;
+use super::checkpoints::{CheckpointedOffsets, DirectoryScan};
 use super::{Partitions, ReconcileTarget};
 
 impl Partitions {
@@ -264,14 +264,6 @@ pub struct IncompleteLogs {
     /// Logs that have lost committed records. See
     /// [`LogCondition::Short`](crate::controller::LogCondition::Short).
     pub short: Vec<(TopicId, PartitionIndex)>,
-}
-
-/// The result of [`Partitions::scan_directories`].
-pub(super) struct DirectoryScan {
-    /// The assigned partitions that have a directory.
-    pub(super) present: BTreeSet<TopicPartition>,
-    /// The assigned partitions that have a checkpoint entry but a missing or emptied directory.
-    pub(super) missing: BTreeSet<TopicPartition>,
 }
 
 /// The evidence about a directory that is not assigned to this node.

@@ -10,8 +10,7 @@ use crate::controller::ClusterImage;
 use crate::log::Removal;
 use crate::types::{OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 
-use super::checkpoints::CheckpointedOffsets;
-use super::startup::DirectoryScan;
+use super::checkpoints::{CheckpointedOffsets, DirectoryScan};
 use super::{MissingReplica, Opened, Partitions};
 
 /// Identifies a replica on this node.

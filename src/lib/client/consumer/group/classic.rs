@@ -15,7 +15,6 @@ use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol};
 use crate::client::admin::Membership;
 use crate::client::consumer::millis;
-use crate::client::consumer::protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::client::{Assignor, Client, ClientError, ConnectionSlot, Target, Topics};
 use crate::host::{self, Instant};
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
@@ -27,6 +26,7 @@ use crate::wire::api::k11_join_group::{
 use crate::wire::api::k12_heartbeat::HeartbeatRequest;
 use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
 use crate::wire::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
+use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::wire::error::ErrorCode;
 
 /// After this many heartbeats without a rebalance, no other member is still revoking partitions for

@@ -14,13 +14,15 @@ mod assignor;
 mod classic;
 mod consumer;
 mod member;
+mod select;
 
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 pub use consumer::CONSUMER_PROTOCOL;
-pub(super) use member::{Subscribed, leave, spawn};
+pub(super) use member::Subscribed;
+pub(super) use select::{leave, spawn};
 
 use super::rate_limit::RateLimiter;
 use crate::client::{ClientError, ErrorCode};

@@ -14,7 +14,7 @@ use super::{AwsConfig, variable};
 use crate::access::Password;
 use crate::client::sasl::cache::Secret;
 use crate::client::sasl::command::{Invocation, SecretCommand};
-use crate::client::sasl::token::no_token;
+use crate::client::sasl::error::no_token;
 use crate::client::{ClientError, CredentialFailure, CredentialSource};
 use crate::config::text;
 

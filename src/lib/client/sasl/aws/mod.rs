@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 pub use self::credentials::AwsCredentials;
-use super::cache::SecretCache;
+use super::source::AwsConfig;
 use crate::client::{ClientError, CredentialSource};
 use crate::types::{split_host_port, with_brackets};
 
@@ -21,19 +21,6 @@ use crate::types::{split_host_port, with_brackets};
 pub const MSK_IAM: &str = "AWS_MSK_IAM";
 const PAYLOAD_VERSION: &str = "2020_10_22";
 const USER_AGENT: &str = concat!("klog/", env!("CARGO_PKG_VERSION"));
-
-/// The `sasl.aws.*` properties. Each is empty if it is not set.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct AwsConfig {
-    pub profile: String,
-    pub region: String,
-    pub role_arn: String,
-    pub external_id: String,
-    pub session_name: String,
-    pub sts_region: String,
-    /// The output of the AWS CLI.
-    cache: Arc<SecretCache>,
-}
 
 /// Signs the authentication to one broker.
 pub struct IamSigner {

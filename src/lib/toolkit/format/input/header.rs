@@ -7,10 +7,10 @@ use std::ops::Range;
 use csv::ByteRecord;
 
 use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len};
-use super::table::without_mark;
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 use crate::schema::{CellType, Column};
 use crate::types::OrderBy as _;
+use crate::types::text::bom_len;
 
 /// The number of non-blank rows that detection examines.
 const SAMPLE_ROWS: usize = 20;
@@ -437,4 +437,13 @@ fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
         names.push(name);
     }
     Ok(names)
+}
+
+/// Removes the byte order mark and the quotes that the first header cell of a concatenated file may
+/// have.
+fn without_mark(cell: &[u8]) -> &[u8] {
+    match cell.split_at(bom_len(cell)) {
+        ([], _) => cell,
+        (_, [b'"', name @ .., b'"'] | name) => name,
+    }
 }

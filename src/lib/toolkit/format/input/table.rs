@@ -11,7 +11,6 @@ use super::{FieldMapping, InputError, ParseStep, Warnings};
 use crate::schema::CellType;
 use crate::toolkit::format::json::unescaped_len;
 use crate::toolkit::format::jsonl::{write_escaped, write_string};
-use crate::types::text::bom_len;
 
 /// The number of rows that are examined for the decimal mark and the date order before the first is
 /// converted.
@@ -214,15 +213,6 @@ fn step_without_row<'a>(input: &[u8], at_end: bool) -> Result<ParseStep<'a>, Inp
 
 fn spans_lines(text: &[u8]) -> bool {
     memchr2(b'\n', b'\r', text).is_some()
-}
-
-/// Removes the byte order mark and the quotes that the first header cell of a concatenated file may
-/// have.
-pub(super) fn without_mark(cell: &[u8]) -> &[u8] {
-    match cell.split_at(bom_len(cell)) {
-        ([], _) => cell,
-        (_, [b'"', name @ .., b'"'] | name) => name,
-    }
 }
 
 /// Checks that each quoted cell ends at its closing quote. Otherwise stray quotes would be dropped,

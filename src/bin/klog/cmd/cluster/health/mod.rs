@@ -5,6 +5,9 @@ mod checks;
 mod observe;
 mod transactions;
 
+use std::time::Duration;
+
+use klog::client::ErrorCode;
 use serde::Serialize;
 
 use self::checks::{Check, Status};
@@ -13,6 +16,9 @@ use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, SilentExit};
 use crate::output::keys::PartitionKey;
+
+/// How long one broker may take to respond.
+const BROKER_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[derive(clap::Args)]
 struct HealthArgs {
@@ -88,4 +94,8 @@ fn run(args: HealthArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+fn is_deleted(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
 }

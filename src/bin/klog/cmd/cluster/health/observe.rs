@@ -1,20 +1,18 @@
 //! Collects what the brokers report about the cluster, and what they do not reveal.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, LogDirInfo, Topics, concurrently};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
 
 use super::transactions::Transactions;
+use super::{BROKER_TIMEOUT, is_deleted};
 use crate::cmd::cluster::quorum::fetch_quorum;
 use crate::cmd::topic::Reassignments;
 use crate::context::Context;
 use crate::session::Session;
 
-/// How long one broker may take to respond.
-pub(super) const BROKER_TIMEOUT: Duration = Duration::from_secs(8);
 /// A name that no ACL is likely to mention. Only a user with rights on all topics may describe it.
 const PROBE_TOPIC: &str = "4f1c9e-klog-health-probe";
 
@@ -168,10 +166,6 @@ fn led_by(cluster: &Cluster, brokers: &[BrokerId]) -> Vec<TopicPartition> {
         tps.extend(led.map(|partition| topic.tp(partition)));
     }
     tps
-}
-
-pub(super) fn is_deleted(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
 }
 
 type Brokers = BTreeMap<BrokerId, BrokerHealth>;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klog::client::{ClientError, Isolation, OffsetSpec};
 use klog::types::{Offset, TopicPartition};
 
-use super::observe::BROKER_TIMEOUT;
+use super::{BROKER_TIMEOUT, is_deleted};
 use crate::cmd::txn::hanging::{CoordinatorState, HIDDEN_IDS, has_hidden_ids, still_open};
 use crate::session::Session;
 
@@ -67,7 +67,7 @@ fn latest_offsets(
     for (tp, listed) in session.block_on(admin.list_offsets(&requested, isolation))? {
         match listed {
             Ok(listed) => _ = offsets.insert(tp, listed.offset),
-            Err(error) if error.code().is_some_and(super::observe::is_deleted) => (),
+            Err(error) if error.code().is_some_and(is_deleted) => (),
             Err(error) => return Err(error),
         }
     }
