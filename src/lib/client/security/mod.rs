@@ -169,10 +169,7 @@ impl SecurityConfig {
         if !self.tls {
             return Ok(());
         }
-        if self.trusted.source.is_some() {
-            self.trusted.read()?;
-        }
-        self.own.read().map(drop)
+        self.tls_client().check_files()
     }
 
     /// Returns the part of this config that a TLS handshake needs.

@@ -36,6 +36,16 @@ pub struct TlsClientConfig {
     pub any_certificate: bool,
 }
 
+impl TlsClientConfig {
+    /// Checks that the truststore and the keystore can be loaded. The error names the file.
+    pub fn check_files(&self) -> io::Result<()> {
+        if self.trusted.source.is_some() {
+            self.trusted.read()?;
+        }
+        self.own.read().map(drop)
+    }
+}
+
 /// Performs the TLS handshake with the broker at `address` (`host:port`).
 pub async fn connect_tls(
     stream: TcpStream,

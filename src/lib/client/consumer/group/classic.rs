@@ -13,9 +13,8 @@ use std::time::Duration;
 use super::assignor::{MemberSubscription, assign, user_data};
 use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol};
-use crate::client::admin::Membership;
 use crate::client::consumer::millis;
-use crate::client::{Assignor, Client, ClientError, ConnectionSlot, Target, Topics};
+use crate::client::{Assignor, ClientError, ConnectionSlot, Target, Topics};
 use crate::host::{self, Instant};
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::Request;
@@ -24,7 +23,6 @@ use crate::wire::api::k11_join_group::{
     JoinGroupRequest, JoinGroupResponse, RequestProtocol, ResponseMember,
 };
 use crate::wire::api::k12_heartbeat::HeartbeatRequest;
-use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
 use crate::wire::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
 use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::wire::error::ErrorCode;
@@ -515,29 +513,12 @@ impl ClassicProtocol {
     }
 }
 
-/// Sends LeaveGroup. A static member does not, so that it keeps its partitions across a restart.
-pub(super) async fn leave(
-    client: &Client,
-    group: &str,
-    membership: Membership,
-    reason: &str,
-) -> Result<(), ClientError> {
-    let Membership { member_id, instance_id: None, .. } = membership else { return Ok(()) };
-    let member = RequestMember {
-        member_id: member_id.clone(),
-        group_instance_id: None,
-        reason: Some(reason.to_owned()),
-    };
-    let request =
-        LeaveGroupRequest { group_id: group.to_owned(), member_id, members: vec![member] };
-    client.leave_group(group, &request, |response| response.error_code).await
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::client::Client;
     use crate::client::consumer::rate_limit::ROUND_MIN;
     use crate::client::consumer::{Event, group};
     use crate::client::fake::{FakeBroker, Script};

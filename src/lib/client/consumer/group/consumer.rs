@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol, is_fenced, random_member_id};
-use crate::client::admin::Membership;
 use crate::client::consumer::millis;
-use crate::client::{Client, ClientError, ConnectionClass, Target};
+use crate::client::{ClientError, ConnectionClass, Target};
 use crate::host::Instant;
 use crate::types::backoff::Backoff;
 use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
@@ -34,8 +33,6 @@ const INITIAL_INTERVAL: Duration = Duration::from_millis(100);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 
 const JOIN_EPOCH: i32 = 0;
-const LEAVE_EPOCH: i32 = -1;
-const STATIC_LEAVE_EPOCH: i32 = -2;
 
 type TopicIds = BTreeMap<TopicName, TopicId>;
 
@@ -339,25 +336,6 @@ impl ConsumerProtocol {
             self.target = Some(assignment.topic_partitions);
         }
     }
-}
-
-/// Sends the final heartbeat. A static member stays in the group, which reserves its partitions
-/// until the session expires.
-pub(super) async fn leave(
-    client: &Client,
-    group: &str,
-    membership: Membership,
-) -> Result<(), ClientError> {
-    let Membership { member_id, instance_id, .. } = membership;
-    let member_epoch = if instance_id.is_some() { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH };
-    let request = ConsumerGroupHeartbeatRequest {
-        group_id: group.to_owned(),
-        member_id,
-        member_epoch,
-        instance_id,
-        ..Default::default()
-    };
-    client.leave_group(group, &request, |response| response.error_code).await
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Interrupt;
+use super::leave::leave;
 use crate::client::admin::Membership;
 use crate::client::consumer::Event;
 use crate::client::consumer::state::Shared;

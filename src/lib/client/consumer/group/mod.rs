@@ -13,6 +13,7 @@
 mod assignor;
 mod classic;
 mod consumer;
+mod leave;
 mod member;
 mod select;
 
@@ -21,8 +22,9 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 pub use consumer::CONSUMER_PROTOCOL;
+pub(super) use leave::leave;
 pub(super) use member::Subscribed;
-pub(super) use select::{leave, spawn};
+pub(super) use select::spawn;
 
 use super::rate_limit::RateLimiter;
 use crate::client::{ClientError, ErrorCode};

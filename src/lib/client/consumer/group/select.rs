@@ -1,16 +1,16 @@
-//! Starts and ends a membership with the protocol that `group.protocol` selects.
+//! Starts a membership with the protocol that `group.protocol` selects.
 
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use tokio::task::AbortHandle;
 
-use super::classic::{self, ClassicProtocol};
-use super::consumer::{self, ConsumerProtocol};
+use super::classic::ClassicProtocol;
+use super::consumer::ConsumerProtocol;
 use super::member::{Member, Subscribed};
 use super::run;
 use crate::client::consumer::state::Shared;
-use crate::client::{Client, ClientError, GroupProtocol};
+use crate::client::{Client, GroupProtocol};
 use crate::host;
 
 /// Starts the heartbeat driver with the protocol that `group.protocol` selects.
@@ -26,22 +26,4 @@ pub(in crate::client::consumer) fn spawn(
         GroupProtocol::Consumer => run(ConsumerProtocol::new(member)).boxed(),
     };
     host::spawn(driver).abort_handle()
-}
-
-/// Leaves the group under the last published identity, if there is one. Only the classic protocol
-/// sends `reason`.
-pub(in crate::client::consumer) async fn leave(
-    client: &Client,
-    shared: &Shared,
-    group: &str,
-    reason: &str,
-) -> Result<(), ClientError> {
-    let membership = shared.membership();
-    if membership.member_id.is_empty() {
-        return Ok(());
-    }
-    match shared.config.group_protocol {
-        GroupProtocol::Classic => classic::leave(client, group, membership, reason).await,
-        GroupProtocol::Consumer => consumer::leave(client, group, membership).await,
-    }
 }
