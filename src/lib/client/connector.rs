@@ -1,8 +1,8 @@
 //! Opens connections to brokers: name resolution, TCP, the proxy, TLS, version negotiation and
 //! SASL.
 //!
-//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial()`] opens a
-//! socket.
+//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial()`] opens
+//! a socket.
 
 use std::io;
 use std::net::SocketAddr;
