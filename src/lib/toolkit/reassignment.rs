@@ -89,8 +89,9 @@ pub fn plan(
                 allowed.len(),
                 list_of(allowed)
             );
-            return Err(ToolError::new(ToolErrorKind::TooFewBrokers, text)
-                .hint("list brokers with 'klog cluster info'"));
+            return Err(ToolError::new(ToolErrorKind::TooFewBrokers, text).hint(
+                "lower the replication factor, or use more of the brokers in 'klog cluster info'",
+            ));
         };
         moves.push(ReplicaChange { tp: topic.tp(partition), from: partition.replicas.clone(), to });
     }

@@ -38,7 +38,7 @@ pub(crate) enum Incident {
     Fenced { id: BrokerId, is_dead: bool },
     #[error(
         "removed broker {id} from the ISR of {first}{}: it lagged for replica.lag.time.max.ms, is \
-         damaged or lost its connection to the leader",
+         damaged, lost power or lost its connection to the leader",
         and_others(*others_count)
     )]
     ReplicaLagging { id: BrokerId, first: TopicPartition, others_count: usize },

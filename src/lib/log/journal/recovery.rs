@@ -18,6 +18,7 @@ use crate::log::error::io_at;
 use crate::log::file_op::FileOp;
 use crate::log::recovery::open::write_partition_metadata;
 use crate::log::{AppendError, DataFolder, FolderError, Log, LogError, Shutdown};
+use crate::os::is_disk_full;
 use crate::types::files::{JOURNALED, JOURNALS};
 use crate::types::{LeaderEpoch, Offset, OrderBy as _, TopicId, TopicPartition, WallMs};
 use crate::wire::records::split_batches;
@@ -99,8 +100,15 @@ fn hand_out(data: &DataFolder, names: &[&str]) -> Result<(), FolderError> {
         }
         let temporary = path.with_extension("tmp");
         let content = [&tail.from.get().to_be_bytes()[..], &tail.batches.concat()].concat();
-        fs::write(&temporary, content).map_err(folder_io_at(&temporary))?;
+        let result = fs::write(&temporary, content);
         written.push((temporary, path));
+        if let Err(error) = result {
+            // The next start writes them again, and until then they would only fill the disk.
+            for (temporary, _) in written {
+                let _ = fs::remove_file(temporary);
+            }
+            return Err(folder_io_at(&dir)(with_needed_space(error, &files)));
+        }
     }
 
     // One sync for all files, before any of them can be taken for complete.
@@ -109,6 +117,20 @@ fn hand_out(data: &DataFolder, names: &[&str]) -> Result<(), FolderError> {
         fs::rename(temporary, &path).map_err(folder_io_at(&path))?;
     }
     Ok(())
+}
+
+/// Adds the fix to the error of a full disk. Records are copied twice: to their partition's
+/// directory, and then into its log.
+fn with_needed_space(error: io::Error, files: &[Vec<u8>]) -> io::Error {
+    if !is_disk_full(&error) {
+        return error;
+    }
+    let needed_mib = (2 * files.iter().map(Vec::len).sum::<usize>()).div_ceil(1 << 20);
+    let message = format!(
+        "no space to recover from a power loss: free about {needed_mib} MiB, but keep the \
+         klog-journal files, which hold acknowledged records"
+    );
+    io::Error::new(error.kind(), message)
 }
 
 fn read_files(dir: &Path, names: &[&str]) -> io::Result<Vec<Vec<u8>>> {
