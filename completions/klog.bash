@@ -4276,7 +4276,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__consume)
-            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --deserializer --on-error --proto-path --registry --format --json-lines --output --jq --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --keep-group-configs --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --deserializer --on-error --proto-path --registry --format --json-lines --output --jq --value --key-delimiter --delimiter --null --grep --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5642,7 +5642,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --input --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --whole --json-lines --input --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --allow-ambiguous --rate --txn --txn-every --create --failed --report --tee --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6920,7 +6920,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__schema__subcmd__serve)
-            opts="-b -X -F -q -v -h --listen --topic --replicas --no-auth --authorize --no-authorize --read-only --tls-cert --tls-key --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --listen --topic --replicas --no-auth --authorize --no-authorize --read-only --compatibility --tls-cert --tls-key --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6935,6 +6935,10 @@ _klog() {
                     return 0
                     ;;
                 --replicas)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --compatibility)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -84,7 +84,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l proxy -d 'Connect th
 complete -c klog -n "__fish_klog_using_subcommand serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand serve" -l env -d 'Read configs from KAFKA_* variables'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry, and fail without SASL'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry; needs SASL'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-no-authorize -d 'Make the registry ignore the ACLs'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-read-only -d 'Reject all changes to the registry'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Print results and errors as JSON'
@@ -145,6 +145,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-expired -d 'Write records that are past the retention'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-expired -d 'Set retention.ms=-1 if a record is past it'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-partitions -d 'Keep the input\'s partitions in a compacted topic'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-ambiguous -d 'Accept CSV or TSV that may be misread'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l no-headers -d 'Omit the header line of tables'
@@ -199,6 +200,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l address-map -d 'Re
 complete -c klog -n "__fish_klog_using_subcommand consume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s r -l regex -d 'Treat topic names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l discard-failed -d 'With --share, drop records that keep failing'
+complete -c klog -n "__fish_klog_using_subcommand consume" -l keep-group-configs -d 'With --share, do not set a new group\'s configs'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l last-per-key -d 'Print the current value of each key, then exit'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s e -l exit -d 'Exit at the current end of the partitions'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s J -l json-lines -d 'Print each record as a line of JSON'
@@ -887,8 +889,9 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l listen -d 'HTTP listener [default: 127.0.0.1:8081]' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l topic -d 'Topic that stores the schemas [default: _schemas]' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l replicas -d 'Replication factor if the topic is created' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l compatibility -d 'Level if none is set [default: BACKWARD]' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l tls-cert -d 'Serve HTTPS with this certificate' -r
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l tls-key -d 'PEM private key, if it is not in the --tls-cert file' -r
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l tls-key -d 'PEM private key, if --tls-cert lacks it' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
