@@ -116,7 +116,8 @@ fn too_few_brokers(
         allowed.len(),
         list_of(allowed)
     );
-    ToolError::new(ToolErrorKind::TooFewBrokers, text).hint("list brokers with 'klog cluster info'")
+    ToolError::new(ToolErrorKind::TooFewBrokers, text)
+        .hint("lower the replication factor, or use more of the brokers in 'klog cluster info'")
 }
 
 /// The state of a partition before the reassignment.
