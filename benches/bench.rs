@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use klog::broker::log::{Log, LogConfig, RecoveryParams, Shutdown, ValidBatch};
 use klog::config::{Layers, Settings, TopicConfig};
-use klog::log::{Log, LogConfig, RecoveryParams, Shutdown, ValidBatch};
+use klog::protocol::records::{BatchBuilder, BatchOptions, HEADER_LEN};
 use klog::types::{LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
-use klog::wire::records::{BatchBuilder, BatchOptions, HEADER_LEN};
 
 const NOW: WallMs = WallMs(1_700_000_000_000);
 const PARTITIONS: usize = 20_000;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klog::config::{Layers, Settings, TopicConfig};
-use klog::log::{Log, LogConfig, RecoveryParams, Shutdown, validate};
+use klog::broker::log::{Log, LogConfig, RecoveryParams, Shutdown, validate};
 use klog::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
-use klog::wire::records::{BatchBuilder, BatchOptions};
+use klog::protocol::records::{BatchBuilder, BatchOptions};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let dir = tempfile::tempdir().expect("a directory");

@@ -12,7 +12,7 @@ use std::time::Duration;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Isolation, Property};
 pub use klog::config::items;
-use klog::toolkit::format::time::parse_duration;
+use klog::records::time::parse_duration;
 use klog::types::{BrokerId, limits};
 use regex::Regex;
 

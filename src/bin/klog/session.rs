@@ -13,9 +13,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use klog::client::{Client, ClientError, ConfigEntry, Isolation, Topics};
 use klog::cluster::Home;
-use klog::toolkit::Endpoint;
-use klog::toolkit::format::offset_expr::OffsetExpr;
-use klog::toolkit::offsets::{self, Watermarks};
+use klog::records::offset_expr::OffsetExpr;
+use klog::tools::Endpoint;
+use klog::tools::offsets::{self, Watermarks};
 use klog::types::{Offset, TopicName, TopicPartition};
 use tokio::runtime::{Builder, Runtime};
 

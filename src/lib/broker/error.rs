@@ -4,10 +4,10 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::broker::config::listeners::ListenerError;
+use crate::broker::controller::TooLarge;
+use crate::broker::log::{DataDirError, LogError};
+use crate::broker::quorum::RaftError;
 use crate::config::ConfigError;
-use crate::controller::TooLarge;
-use crate::log::{DataDirError, LogError};
-use crate::raft::RaftError;
 use crate::types::files::OLD_METADATA;
 use crate::types::{BrokerId, Uuid};
 

@@ -17,9 +17,18 @@
 
 mod api;
 mod config;
+pub mod controller;
+pub mod coordinator;
 mod drivers;
 mod error;
+pub(crate) mod fault;
+pub mod inspect;
+pub mod log;
 mod net;
+pub(crate) mod partition;
+pub mod peer;
+pub mod quorum;
+pub mod replica;
 mod runtime;
 mod server;
 mod state;

@@ -2,17 +2,17 @@
 //!
 //! The matches are exhaustive, so a new error variant does not compile until it has a code.
 
-use crate::access::ResourceKind;
+use crate::broker::controller::{ControllerError, CredentialError};
+use crate::broker::coordinator::group::{AppendFailure, GroupError};
+use crate::broker::coordinator::share::ShareError;
+use crate::broker::coordinator::txn::{self, TxnError};
 use crate::broker::error::{ControlError, Unavailable};
+use crate::broker::log::{AppendError, InvalidBatch, ReadError};
+use crate::broker::replica;
 use crate::broker::state::fetch_sessions::SessionError;
 use crate::broker::storage::partition::{DeleteRecordsError, PartitionReadError, WriteError};
-use crate::controller::{ControllerError, CredentialError};
-use crate::group::{AppendFailure, GroupError};
-use crate::log::{AppendError, InvalidBatch, ReadError};
-use crate::replica;
-use crate::share::ShareError;
-use crate::txn::{self, TxnError};
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::ResourceKind;
 
 /// The code for a partition that was removed during a request. It may have been deleted or
 /// reassigned; the client finds out which when it refreshes its metadata.

@@ -18,12 +18,12 @@ use tokio::time::Instant;
 use self::transport::{Outgoing, Transport, TransportState};
 use super::sasl::{CredentialProvider, Credentials, SaslSession};
 use super::{ClientConfig, ClientError, SecurityConfig, concurrent};
+use crate::protocol::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use crate::protocol::api::{ApiKey, Request};
+use crate::protocol::codec::{Wire, Writer};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::header::{RequestHeader, decode_response, encode_request};
 use crate::types::{CollectMap as _, limits};
-use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::wire::api::{ApiKey, Request};
-use crate::wire::codec::{Wire, Writer};
-use crate::wire::error::ErrorCode;
-use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
 /// The version of a connection's first ApiVersions request. Version 4 adds nothing that is needed,
 /// and Azure Event Hubs disconnects clients that use it.
@@ -237,7 +237,7 @@ impl Connection {
     /// Queues a request. Requests are written in the order of these calls.
     ///
     /// `records` has the bytes of the request's
-    /// [`Records::Elsewhere`](crate::wire::codec::Records), by slot. They are not copied.
+    /// [`Records::Elsewhere`](crate::protocol::codec::Records), by slot. They are not copied.
     pub async fn submit<R: Request>(
         &self,
         max_version: i16,
@@ -496,7 +496,7 @@ mod tests {
     use tokio::net::TcpStream;
 
     use super::*;
-    use crate::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+    use crate::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 

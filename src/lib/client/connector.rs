@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::dial::{Rank, dial, no_addresses, race, resolve};
 use super::sasl::{CredentialProvider, Credentials, RATE_LIMITED};
-use super::socks::SocksProxy;
-use super::{Boxed, ClientConfig, ClientError, ConnectFailure, Connection, security};
+use super::{Boxed, ClientConfig, ClientError, ConnectFailure, Connection};
 use crate::host::Instant;
 use crate::host::net::TcpStream;
+use crate::net::dial::{Rank, dial, no_addresses, race, resolve};
+use crate::net::socks::SocksProxy;
 use crate::os::socket::{Keepalive, set_keepalive};
+use crate::security::tls::connect_tls;
 use crate::types::backoff;
 
 /// glibc gives each of up to three name servers five seconds.
@@ -204,7 +205,7 @@ async fn handshake(
     let mut connection = if config.security.tls {
         let secured = timeout(
             config.connect_timeout,
-            security::connect_tls(stream, address, &config.security.tls_client()),
+            connect_tls(stream, address, &config.security.tls_client()),
         )
         .await;
         let stream = secured.map_err(|_| expired("no TLS handshake"))?.map_err(failed)?;

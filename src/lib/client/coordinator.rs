@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{Boxed, Client, ClientError, CoordinatorKey, Target, Topics, lock};
+use crate::protocol::api::Request;
+use crate::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use crate::protocol::error::ErrorCode;
 use crate::types::{BrokerId, join_host_port};
-use crate::wire::api::Request;
-use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
-use crate::wire::error::ErrorCode;
 
 /// Short, because a process is usually waiting to exit while a member leaves its group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -5,8 +5,8 @@ use std::io;
 
 use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
-use super::security::CaUsedAsEndEntity;
-use super::socks::{ProxyError, ProxyFailure};
+use crate::net::socks::{ProxyError, ProxyFailure};
+use crate::security::tls::CaUsedAsEndEntity;
 
 /// Why a connection failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,9 +155,9 @@ mod tests {
 
     use super::*;
     use crate::client::fake::FakeBroker;
-    use crate::client::security::tls::tests::{file, verify};
     use crate::client::{ClientConfig, ClientError, Connection, ErrorCode};
-    use crate::wire::api::ApiKey;
+    use crate::protocol::api::ApiKey;
+    use crate::security::tls::client::tests::{file, verify};
 
     #[tokio::test]
     async fn a_connection_error_has_its_cause() {

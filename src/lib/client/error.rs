@@ -4,9 +4,9 @@ use std::io;
 use std::time::Duration;
 
 use super::diagnostics::{AuthFailure, ConnectFailure, CredentialFailure};
+use crate::protocol::codec::DecodeError;
+use crate::protocol::error::ErrorCode;
 use crate::types::{TopicName, TopicNameError, TopicPartition};
-use crate::wire::codec::DecodeError;
-use crate::wire::error::ErrorCode;
 
 /// The marker in the `error_message` of a Produce response. See
 /// [`ClientError::is_blocked_by_earlier_batch`].

@@ -11,40 +11,40 @@ use tokio::sync::watch;
 
 use super::{Client, ClientConfig};
 use crate::host::net::{TcpListener, TcpStream};
-use crate::types::Uuid;
-use crate::wire::api::ApiKey;
-use crate::wire::api::k00_produce::{
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic as ProducedTopic,
 };
-use crate::wire::api::k02_list_offsets::{
+use crate::protocol::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, ResponsePartition as ListedPartition,
     ResponseTopic as ListedTopic,
 };
-use crate::wire::api::k03_metadata::{
+use crate::protocol::api::k03_metadata::{
     MetadataResponse, ResponseBroker, ResponsePartition, ResponseTopic,
 };
-use crate::wire::api::k08_offset_commit::{
+use crate::protocol::api::k08_offset_commit::{
     OffsetCommitResponse, ResponsePartition as CommittedPartition, ResponseTopic as CommittedTopic,
 };
-use crate::wire::api::k10_find_coordinator::{FindCoordinatorResponse, ResponseCoordinator};
-use crate::wire::api::k11_join_group::{JoinGroupResponse, ResponseMember};
-use crate::wire::api::k13_leave_group::LeaveGroupResponse;
-use crate::wire::api::k14_sync_group::SyncGroupResponse;
-use crate::wire::api::k17_sasl_handshake::SaslHandshakeResponse;
-use crate::wire::api::k18_api_versions::{ApiVersionsResponse, ResponseApiKey};
-use crate::wire::api::k22_init_producer_id::InitProducerIdResponse;
-use crate::wire::api::k24_add_partitions_to_txn::{
+use crate::protocol::api::k10_find_coordinator::{FindCoordinatorResponse, ResponseCoordinator};
+use crate::protocol::api::k11_join_group::{JoinGroupResponse, ResponseMember};
+use crate::protocol::api::k13_leave_group::LeaveGroupResponse;
+use crate::protocol::api::k14_sync_group::SyncGroupResponse;
+use crate::protocol::api::k17_sasl_handshake::SaslHandshakeResponse;
+use crate::protocol::api::k18_api_versions::{ApiVersionsResponse, ResponseApiKey};
+use crate::protocol::api::k22_init_producer_id::InitProducerIdResponse;
+use crate::protocol::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnResponse, ResponseResultsByPartition, ResponseTopic as JoinedTopic,
 };
-use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnResponse;
-use crate::wire::api::k26_end_txn::EndTxnResponse;
-use crate::wire::api::k36_sasl_authenticate::SaslAuthenticateResponse;
-use crate::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
-use crate::wire::codec::{Reader, Wire, Writer};
-use crate::wire::consumer_protocol::Subscription;
-use crate::wire::error::ErrorCode;
-use crate::wire::header::RequestHeader;
-use crate::wire::records::BatchView;
+use crate::protocol::api::k25_add_offsets_to_txn::AddOffsetsToTxnResponse;
+use crate::protocol::api::k26_end_txn::EndTxnResponse;
+use crate::protocol::api::k36_sasl_authenticate::SaslAuthenticateResponse;
+use crate::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
+use crate::protocol::codec::{Reader, Wire, Writer};
+use crate::protocol::consumer_protocol::Subscription;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::header::RequestHeader;
+use crate::protocol::records::BatchView;
+use crate::types::Uuid;
 
 /// Chooses the error code for a request, given all requests received so far, including this one.
 /// `None` delays the response, and the script is called again when the next request arrives.

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::types::TopicPartition;
-use crate::wire::codec::DecodeError;
-use crate::wire::consumer_protocol::{Subscription, decode_assignment};
-use crate::wire::group_records::{
+use crate::protocol::codec::DecodeError;
+use crate::protocol::consumer_protocol::{Subscription, decode_assignment};
+use crate::protocol::group_records::{
     GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitValue,
 };
-use crate::wire::records::ControlType;
-use crate::wire::txn_records::{TransactionLogKey, TransactionLogValue};
+use crate::protocol::records::ControlType;
+use crate::protocol::txn_records::{TransactionLogKey, TransactionLogValue};
+use crate::types::TopicPartition;
 
 /// The internal topic that stores groups and their committed offsets.
 pub const GROUPS_TOPIC: &str = "__consumer_offsets";
@@ -228,7 +228,7 @@ fn group_member(member: MemberMetadata, is_consumer: bool) -> GroupStateMember {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::group_records::OffsetCommitKey;
+    use crate::protocol::group_records::OffsetCommitKey;
 
     #[test]
     fn keys_of_newer_protocols_are_named() {
@@ -275,7 +275,7 @@ mod tests {
         };
         let states = |topic: &str, bytes: &[u8]| {
             let mut seen = Vec::new();
-            for batch in crate::wire::records::split_batches(bytes) {
+            for batch in crate::protocol::records::split_batches(bytes) {
                 let decompressed = batch.expect("a batch").decompress(1 << 20).expect("unpacks");
                 for record in decompressed.records() {
                     let record = record.expect("a record");

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::protocol::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
+use crate::protocol::error::ErrorCode;
 use crate::types::{
     BrokerId, LeaderEpoch, OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
     join_host_port,
 };
-use crate::wire::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
-use crate::wire::error::ErrorCode;
 
 /// A broker and its advertised address.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -128,7 +128,6 @@ use futures_util::future::BoxFuture;
 
 mod address_map;
 mod admin;
-pub(crate) mod blocking;
 mod concurrent;
 mod config;
 mod connection;
@@ -136,14 +135,11 @@ mod connector;
 mod consumer;
 mod coordinator;
 mod diagnostics;
-mod dial;
 mod error;
 #[cfg(test)]
 mod fake;
-pub(crate) mod http;
 mod internal_topics;
 mod metadata;
-pub mod peer;
 mod pool;
 mod producer;
 mod properties;
@@ -152,20 +148,20 @@ mod retry;
 mod route;
 pub(crate) mod sasl;
 pub(crate) mod security;
-mod socks;
 mod target;
 mod unresponsive;
 
-pub use crate::access::{
+pub use crate::protocol::api::ApiKey;
+pub use crate::protocol::api::k19_create_topics::TOPIC_DEFAULTS;
+pub use crate::protocol::error::ErrorCode;
+pub use crate::protocol::group_records::OffsetCommitValue;
+pub use crate::protocol::records::{Compression, ControlType, Header, Headers, TimestampType};
+pub use crate::protocol::txn_records::TransactionLogValue;
+pub use crate::security::tls::{KeyStore, StoreSource, TrustStore};
+pub use crate::security::{
     Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, Mechanism, Password, PatternFilter,
     PatternType, Permission, ResourceKind,
 };
-pub use crate::wire::api::ApiKey;
-pub use crate::wire::api::k19_create_topics::TOPIC_DEFAULTS;
-pub use crate::wire::error::ErrorCode;
-pub use crate::wire::group_records::OffsetCommitValue;
-pub use crate::wire::records::{Compression, ControlType, Header, Headers, TimestampType};
-pub use crate::wire::txn_records::TransactionLogValue;
 pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, BrokerErrors, ClusterInfo, CommittedOffset,
     ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym, CreatedTopic,
@@ -201,12 +197,11 @@ pub use properties::{PROPERTIES, Property};
 pub use route::RouteConfig;
 pub use sasl::CredentialSource;
 pub use security::{
-    KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreSource, TrustStore,
-    ignored_login_options, login_module_properties,
+    LoginMechanism, OAuthConfig, SecurityConfig, ignored_login_options, login_module_properties,
 };
 
+use crate::protocol::api::k03_metadata::{MetadataRequest, RequestTopic};
 use crate::types::{BrokerId, HostPort, LeaderEpoch, TopicName, TopicPartition, join_host_port};
-use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
 pub(crate) use connection::Connection;
 use connector::Connector;
 use pool::{ConnectionClass, ConnectionSlot, Endpoint};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::dial::ATTEMPT_DELAY;
 use super::{Boxed, Client, ClientError, ConnectFailure, Connection, Shared, lock, with_port};
 use crate::host::{Instant, JoinSet};
+use crate::net::dial::ATTEMPT_DELAY;
 use crate::types::{BrokerId, OrderBy as _};
 
 /// Brokers can advertise any number of addresses over time.

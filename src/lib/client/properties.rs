@@ -8,12 +8,11 @@ use super::config::{
 };
 use super::error::ConfigError;
 use super::sasl::{MSK_IAM, SecretCommand};
-use super::security::{
-    LoginMechanism, StoreSource, check_identity_options, login_module_properties,
-};
-use super::socks::SocksProxy;
-use crate::access::Password;
+use super::security::{LoginMechanism, check_identity_options, login_module_properties};
 use crate::config::items;
+use crate::net::socks::SocksProxy;
+use crate::security::Password;
+use crate::security::tls::StoreSource;
 use crate::types::limits;
 
 /// A client property that [`ClientConfig::set`] accepts.

@@ -16,7 +16,6 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use super::connection::AnyRequest;
-use super::dial::ATTEMPT_DELAY;
 use super::error::is_retriable;
 use super::pool::{ConnectRace, Endpoint};
 use super::target::{Target, is_coordinator_error};
@@ -25,8 +24,9 @@ use super::{
     Client, ClientError, Connection, ConnectionClass, CoordinatorKey, ErrorCode, FailedAttempt,
     Topics, lock,
 };
+use crate::net::dial::ATTEMPT_DELAY;
+use crate::protocol::api::Request;
 use crate::types::BrokerId;
-use crate::wire::api::Request;
 
 /// Whether a request changes anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

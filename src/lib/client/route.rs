@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::BrokerInfo;
 use super::address_map::AddressMap;
-use super::socks::SocksProxy;
+use crate::net::socks::SocksProxy;
 use crate::types::BrokerId;
 
 /// How a client reaches brokers whose advertised addresses it cannot dial.

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use crate::protocol::error::ErrorCode;
 use crate::types::BrokerId;
-use crate::wire::error::ErrorCode;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug)]

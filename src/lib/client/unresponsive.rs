@@ -86,9 +86,9 @@ mod tests {
     use super::*;
     use crate::client::fake::FakeBroker;
     use crate::client::{CoordinatorKey, Target};
-    use crate::wire::api::ApiKey;
-    use crate::wire::api::k26_end_txn::EndTxnRequest;
-    use crate::wire::error::ErrorCode;
+    use crate::protocol::api::ApiKey;
+    use crate::protocol::api::k26_end_txn::EndTxnRequest;
+    use crate::protocol::error::ErrorCode;
 
     #[tokio::test]
     async fn a_cancelled_request_invalidates_its_coordinator() {

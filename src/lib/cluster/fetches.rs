@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::client::peer::PeerError;
+use crate::broker::fault::LAUNCHER_CLIENT_ID;
+use crate::broker::peer::PeerError;
 use crate::client::try_concurrently;
 use crate::cluster::faults::requests::node_failed;
 use crate::cluster::monitor::probe;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, State};
-use crate::fault::LAUNCHER_CLIENT_ID;
-use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, WallMs};
-use crate::wire::api::k30030_describe_fetches::{
+use crate::protocol::api::k30030_describe_fetches::{
     DescribeFetchesRequest, DescribeFetchesResponse, ResponseConnection, ResponseMember,
 };
+use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, WallMs};
 
 /// How long a running node may take to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

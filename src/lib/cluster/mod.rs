@@ -116,11 +116,12 @@ pub use store::state::{ClusterState, DesiredState, NodeState, State};
 pub use system::process::Process;
 pub use system::signals::{ShutdownSignal, ShutdownSignals};
 
+pub use crate::broker::fault::store::StoredFault;
 #[doc(hidden)]
-pub use crate::fault::{FaultSpec, LAUNCHER_CLIENT_ID, store::StoredFault};
+pub use crate::broker::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
 pub use crate::os::unsent_bytes;
 #[doc(hidden)]
-pub use crate::wire::api::k30008_trace::TracedRequest;
+pub use crate::protocol::api::k30008_trace::TracedRequest;
 
 use crate::types::{BrokerId, OrderBy as _};
 use lifecycle::start::{self, PreviousState, StartGuard};

@@ -2,6 +2,8 @@
 //! precedence ([`Layers`]).
 
 pub(crate) mod cordon;
+#[cfg(feature = "console")]
+pub mod properties;
 pub(crate) mod share;
 pub mod text;
 pub(crate) mod unimplemented;

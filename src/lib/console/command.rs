@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use crate::toolkit::format::text::shell_quote;
+use crate::records::text::shell_quote;
 use crate::types::visible;
 
 pub struct CommandLine {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::lock;
 use crate::client::{ClientError, ErrorCode};
 use crate::registry::RegistryError;
-use crate::toolkit::{Reporter, ToolError, ToolErrorKind};
+use crate::tools::{Reporter, ToolError, ToolErrorKind};
 
 pub type Result<T> = std::result::Result<T, PageError>;
 

@@ -164,7 +164,7 @@ impl Guard {
     fn check_source(&self, request: &Request) -> Result<()> {
         let get = |name| header_text(request.headers(), name);
         // On other addresses any name may lead here, and the token defeats DNS rebinding.
-        if self.is_loopback && !crate::http::is_local_host(request.headers()) {
+        if self.is_loopback && !crate::net::http_server::is_local_host(request.headers()) {
             let message = "unexpected Host header: open the console as localhost or by its IP \
                  address, or start it with its public URL";
             return Err(PageError::forbidden(message));

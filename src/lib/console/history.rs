@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::sampler::{Sample, Sampler, TopicFilter};
 use super::{Console, lock};
-use crate::toolkit::offsets::BEST_EFFORT_TIMEOUT;
+use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
 use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// How long samples are kept, and how long sampling continues after the last request.

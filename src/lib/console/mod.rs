@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 
 use crate::client::{Client, ClientConfig, ClientError};
 use crate::cluster::Home;
-use crate::http::ServerTls;
+use crate::net::http_server::ServerTls;
 use crate::os::Acceptor;
 use crate::registry::RegistryClient;
 use guard::Guard;
@@ -119,7 +119,7 @@ impl ConsoleServer {
     /// Serves requests until `stop` completes.
     pub async fn serve(self, stop: BoxFuture<'_, ()>) {
         let sampler = tokio::spawn(history::sample_while_viewed(Arc::clone(&self.console)).boxed());
-        crate::http::serve(
+        crate::net::http_server::serve(
             self.listener,
             self.console.config.tls.clone(),
             guard::guarded_pages(self.console),

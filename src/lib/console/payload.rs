@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
-use crate::toolkit::format::json::{is_valid, tokens};
+use crate::records::json::{is_valid, tokens};
 use crate::types::visible;
 
 const PREVIEW_BYTES_MAX: usize = 240;

@@ -12,9 +12,9 @@ use crate::client::{
     LogDirInfo, PartitionInfo, TopicInfo, Topics, concurrently,
 };
 use crate::cluster::{Cluster, Home, NodeState, Partitions, Status};
-use crate::toolkit::groups::GroupState;
-use crate::toolkit::lag::{LagSnapshot, TotalLag};
-use crate::toolkit::offsets::Watermarks;
+use crate::tools::admin::groups::GroupState;
+use crate::tools::admin::lag::{LagSnapshot, TotalLag};
+use crate::tools::offsets::Watermarks;
 use crate::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
 
 /// Takes successive samples of one cluster.

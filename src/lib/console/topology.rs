@@ -9,7 +9,7 @@ use super::Console;
 use super::error::{PageError, Result};
 use crate::client::{Admin, Client, Cluster, Isolation, TopicInfo, Topics};
 use crate::cluster::{self, ClusterState};
-use crate::toolkit::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
+use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::types::BrokerId;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);

@@ -15,7 +15,9 @@ use super::model::{
 };
 use super::references;
 use crate::client::Password;
-use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method};
+use crate::net::http_client::{
+    HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method,
+};
 use crate::schema::Schema;
 use crate::types::{backoff, visible};
 

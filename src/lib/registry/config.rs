@@ -8,13 +8,13 @@ use percent_encoding::percent_decode_str;
 use ureq::http::Uri;
 
 use super::model::CONTENT_TYPE;
-use crate::client::blocking::block_on;
-use crate::client::http::HttpEndpoint;
 use crate::client::sasl::{CredentialProvider, Secret};
 use crate::client::{
     ClientConfig, ClientError, ConfigError, OAuthConfig, PROPERTIES, Password, Property,
     SecurityConfig,
 };
+use crate::net::blocking::block_on;
+use crate::net::http_client::HttpEndpoint;
 
 /// The property with the registry's URLs.
 pub const URL_PROPERTY: &str = "schema.registry.url";

@@ -9,7 +9,7 @@ mod references;
 pub mod serdes;
 mod server;
 
-pub use crate::http::ServerTls;
+pub use crate::net::http_server::ServerTls;
 pub use client::RegistryClient;
 pub use config::{
     ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY,

@@ -1,7 +1,7 @@
 //! Planted bugs, each with the invariant that must detect it.
 
 use super::report::Invariant;
-use crate::partition::planted::DriverBug;
+use crate::broker::partition::planted::DriverBug;
 
 /// A deliberate bug. The first two variants are in production code, the others in the simulated
 /// broker.

@@ -7,9 +7,9 @@ use std::ops::Range;
 
 use super::report::{Invariant, Scenario, Violation};
 use super::share_consumers::ShareHistory;
-use crate::log::Log;
+use crate::broker::log::Log;
+use crate::protocol::records::{BatchHeader, ControlType, Record, split_batches};
 use crate::types::{BrokerId, LeaderEpoch, Offset};
-use crate::wire::records::{BatchHeader, ControlType, Record, split_batches};
 
 /// A record as the checkers compare it.
 #[derive(Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::checks::Checks;
 use super::groups::{CLASSIC_GROUP, GroupRequest, GroupResponse, SHARED_PARTITIONS};
 use super::node::Message;
-use crate::group::{Generation, GroupError, JoinReply, MemberId, Reply};
+use crate::broker::coordinator::group::{Generation, GroupError, JoinReply, MemberId, Reply};
 
 /// A member's request timeout. A request that is delayed for longer is dropped, because its
 /// connection is closed.

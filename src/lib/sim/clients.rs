@@ -7,9 +7,9 @@ use bytes::Bytes;
 use super::checks::{Checks, LoggedRecord};
 use super::node::Message;
 use super::partition::KEYED_PARTITION;
-use crate::replica::Acks;
+use crate::broker::replica::Acks;
+use crate::protocol::records::{BatchBuilder, BatchOptions, Header, ProducerStamp, split_batches};
 use crate::types::Offset;
-use crate::wire::records::{BatchBuilder, BatchOptions, Header, ProducerStamp, split_batches};
 
 /// A partition, and a message for its leader.
 pub type Outgoing = (i32, Message);

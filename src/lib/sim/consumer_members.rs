@@ -10,7 +10,7 @@ use super::groups::{
     shared_id,
 };
 use super::node::Message;
-use crate::group::{
+use crate::broker::coordinator::group::{
     ConsumerHeartbeat, GroupError, HeartbeatKind, MemberId, Reply, TopicIdPartition,
 };
 use crate::types::PartitionIndex;

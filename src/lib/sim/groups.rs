@@ -9,19 +9,19 @@ use bytes::Bytes;
 use super::bug::Bug;
 use super::node::{Message, NodeContext, Process};
 use super::partition::SimPartition;
-use crate::group::{
+use crate::broker::coordinator::group::{
     AppendFailure, AppendId, ClusterView, CommitOffsets, Committed, ConsumerGroupConfig,
     ConsumerHeartbeat, ConsumerHeartbeatReply, Effect, Event, Generation, GroupCoordinatorConfig,
     GroupError, Groups, Join, LeavingMember, MemberId, MemberRef, Now, OffsetToCommit, Protocol,
     Record, Reply, Sync, Ticket,
 };
-use crate::log::Log;
-use crate::replica::Outcome;
+use crate::broker::log::Log;
+use crate::broker::replica::Outcome;
+use crate::protocol::records::{BatchBuilder, BatchOptions, split_batches};
+use crate::protocol::share_records::ShareRecord;
 use crate::types::{
     GroupId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs,
 };
-use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
-use crate::wire::share_records::ShareRecord;
 
 /// The partition that stands in for `__consumer_offsets`.
 pub const GROUP_PARTITION: i32 = 2;

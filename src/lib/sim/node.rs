@@ -17,20 +17,20 @@ use super::partition::{
 use super::report::Scenario;
 use super::share::{self, ShareMessage, ShareNode};
 use super::transactions;
-use crate::config::{BrokerConfig, Settings};
-use crate::controller::{
+use crate::broker::controller::{
     self, BrokerRef, ClusterImage, Command, DecisionContext, Leases, LogCondition, Record,
     Registration, Reply,
 };
-use crate::log::Shutdown;
-use crate::partition::{
+use crate::broker::coordinator::txn;
+use crate::broker::log::Shutdown;
+use crate::broker::partition::{
     AppendParams, IsrProposal, ReadPhase, active_brokers, assignment_of, isr_response_of,
 };
-use crate::raft::{Message as RaftMessage, Output, Proposed, Quorum, QuorumConfig};
-use crate::replica::{Acks, IsrResponse, Outcome, ReplicaConfig};
-use crate::txn;
+use crate::broker::quorum::{Message as RaftMessage, Output, Proposed, Quorum, QuorumConfig};
+use crate::broker::replica::{Acks, IsrResponse, Outcome, ReplicaConfig};
+use crate::config::{BrokerConfig, Settings};
+use crate::protocol::api::k78_share_fetch::AcquiredRecords;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TransactionalId, Uuid};
-use crate::wire::api::k78_share_fetch::AcquiredRecords;
 
 /// A message on the simulated network. Addresses below 100 are nodes, and the others are clients.
 ///

@@ -12,22 +12,22 @@ use super::checks::{CommittedRead, LoggedRecord};
 use super::groups::{COORDINATOR, GROUP_PARTITION};
 use super::node::{Message, NodeContext};
 use super::report::{Invariant, Scenario};
-use crate::config::{Layers, Settings, TopicConfig};
-use crate::log::{
+use crate::broker::log::{
     CompactJob, Log, LogConfig, ReadError, ReadFrom, RecoveryParams, Shutdown, TxnProof, ValidBatch,
 };
-use crate::partition::{
+use crate::broker::partition::{
     AppendParams, CompactionReport, CompactionTrigger, Driver, FetchResult, FetcherAction,
     FetchingFollower, Isolation, IsrProposal, LeaderCompaction, LeaderFetchResult, Observer,
     PartitionReadError, ReadParams, ReadPhase, Reader, StorageEvent, Written,
 };
-use crate::replica::{
+use crate::broker::replica::{
     Acks, Assignment, FollowerFetch, LogOffsets, Outcome, Replica, ReplicaConfig, Ticket,
 };
+use crate::config::{Layers, Settings, TopicConfig};
+use crate::protocol::records::{ControlType, split_batches};
 use crate::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs,
 };
-use crate::wire::records::{ControlType, split_batches};
 
 /// The compacted partition that a producer writes keys and tombstones to.
 pub const KEYED_PARTITION: i32 = 4;

@@ -10,18 +10,18 @@ use super::checks::records;
 use super::groups::GROUP_PARTITION;
 use super::node::{Message, NodeContext, Process};
 use super::partition::SimPartition;
-use crate::config::share::ShareConfig;
-use crate::log::ReadFrom;
-use crate::partition::SpanParams;
-use crate::share::{
+use crate::broker::coordinator::share::{
     AcquireParams, Environment, Heartbeat, ShareError, ShareGroups, SharePartition, truncate,
 };
+use crate::broker::log::ReadFrom;
+use crate::broker::partition::SpanParams;
+use crate::config::share::ShareConfig;
+use crate::protocol::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
+use crate::protocol::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
+use crate::protocol::api::k30004_share_state::{PartitionState, StateOperation};
+use crate::protocol::records::{BatchBuilder, BatchOptions};
+use crate::protocol::share_records::ShareRecord;
 use crate::types::{LeaderEpoch, Offset, Tick, TopicId};
-use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
-use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
-use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
-use crate::wire::records::{BatchBuilder, BatchOptions};
-use crate::wire::share_records::ShareRecord;
 
 pub const LOCK_MS: u32 = 300;
 const GROUP: &str = "s";

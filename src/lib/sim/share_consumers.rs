@@ -9,10 +9,10 @@ use super::node::Message;
 use super::partition::is_compacted;
 use super::report::Invariant;
 use super::share::{LOCK_MS, ShareMessage};
-use crate::log::Log;
+use crate::broker::log::Log;
+use crate::protocol::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
+use crate::protocol::records::split_batches;
 use crate::types::Tick;
-use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
-use crate::wire::records::split_batches;
 
 const GAP: i8 = 0;
 const ACCEPT: i8 = 1;
@@ -87,7 +87,7 @@ impl ShareConsumer {
 
 /// The history of deliveries and accepts.
 ///
-/// Each load of a share-partition by a leader gets a higher *state epoch* (see `share/README.md`).
+/// Each load of a share-partition by a leader gets a higher *state epoch* (see `broker/coordinator/share/README.md`).
 /// A fenced leader may serve stale state until it notices, so the checkers record the state epoch
 /// in which each event happened.
 #[derive(Debug, Default)]

@@ -21,10 +21,10 @@ use super::partition::{KEYED_PARTITION, dir_name};
 use super::report::{Invariant, Scenario, Summary, Violation};
 use super::share_consumers::ShareConsumer;
 use super::txn_producers::TxnProducer;
-use crate::controller::{Command, NewTopic, Partition, Reassignment, Replication};
-use crate::log::Shutdown;
-use crate::partition::planted::plant;
-use crate::replica::{Acks, ReplicaConfig};
+use crate::broker::controller::{Command, NewTopic, Partition, Reassignment, Replication};
+use crate::broker::log::Shutdown;
+use crate::broker::partition::planted::plant;
+use crate::broker::replica::{Acks, ReplicaConfig};
 use crate::types::{BrokerId, Offset};
 
 /// Two plain partitions, one for each coordinator, and [`KEYED_PARTITION`].

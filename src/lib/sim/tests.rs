@@ -9,7 +9,7 @@ use super::bug::{Bug, PLANTED};
 use super::report::{Invariant, Scenario, Summary};
 use super::seeds::requested_seeds;
 use super::simulation::Simulation;
-use crate::partition::planted::DriverBug;
+use crate::broker::partition::planted::DriverBug;
 
 /// The seeds to run unless `KLOG_SIM_SEEDS` is set.
 const DEFAULT_SEEDS: Range<u64> = 0..200;

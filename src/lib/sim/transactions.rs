@@ -8,18 +8,18 @@ use bytes::Bytes;
 
 use super::bug::Bug;
 use super::node::{Message, NodeContext, Process};
-use crate::log::Log;
-use crate::replica::{Acks, Outcome};
-use crate::txn::layout::{decode, encode};
-use crate::txn::{
+use crate::broker::coordinator::txn::layout::{decode, encode};
+use crate::broker::coordinator::txn::{
     AppendFailure, AppendId, Effect, Event, Now, Record, Reply, Ticket, Transactions,
     TxnCoordinatorConfig, TxnMarkers, TxnRequest, TxnResult,
 };
+use crate::broker::log::Log;
+use crate::broker::replica::{Acks, Outcome};
+use crate::protocol::records::{
+    BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches,
+};
 use crate::types::{
     LeaderEpoch, Offset, PartitionIndex, Tick, TopicName, TopicPartition, TransactionalId, WallMs,
-};
-use crate::wire::records::{
-    BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches,
 };
 
 /// The partition that stands in for `__transaction_state`.
@@ -334,7 +334,7 @@ impl Coordinator {
 
     /// Whether no transaction is open or completing.
     pub fn is_idle(&self) -> bool {
-        use crate::txn::TxnState::{Complete, Empty};
+        use crate::broker::coordinator::txn::TxnState::{Complete, Empty};
         let all_idle = |transactions: &Transactions| {
             transactions.list().all(|(_, txn)| matches!(txn.state, Empty | Complete(_)))
         };

@@ -12,12 +12,12 @@ use super::groups::GROUP_PARTITION;
 use super::node::Message;
 use super::partition::KEYED_PARTITION;
 use super::transactions::{TXN_PARTITION, partition};
-use crate::replica::Acks;
-use crate::txn::{
+use crate::broker::coordinator::txn::{
     InitParams, Producer, Protocol, Reply, TxnError, TxnRequest, TxnResponse, TxnResult,
 };
+use crate::broker::replica::Acks;
+use crate::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 use crate::types::{Offset, ProducerId};
-use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 
 /// The maximum time that a producer waits for a response before it retries.
 const RETRY_MS: u64 = 150;

@@ -1,14 +1,14 @@
 //! ApiVersions and request framing, including the pitfalls that have broken real clients.
 
 use bytes::Bytes;
-use klog::wire::api::k03_metadata::MetadataRequest;
-use klog::wire::api::k18_api_versions::{
+use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::protocol::api::k18_api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature,
 };
-use klog::wire::api::{ApiKey, Request};
-use klog::wire::codec::{Reader, Wire, Writer};
-use klog::wire::error::ErrorCode;
-use klog::wire::header::RequestHeader;
+use klog::protocol::api::{ApiKey, Request};
+use klog::protocol::codec::{Reader, Wire, Writer};
+use klog::protocol::error::ErrorCode;
+use klog::protocol::header::RequestHeader;
 
 use crate::support::Node;
 use crate::support::raw::RawConnection;

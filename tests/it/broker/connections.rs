@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k01_fetch::{self, FetchRequest};
-use klog::wire::api::k18_api_versions::ApiVersionsRequest;
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource};
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{BatchBuilder, BatchOptions, Compression};
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k01_fetch::{self, FetchRequest};
+use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::protocol::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource};
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::support::cli::ok;
 use crate::support::produce::{Produce, batch};

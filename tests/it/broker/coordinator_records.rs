@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use klog::broker::log::ValidBatch;
+use klog::broker::replica::Acks;
 use klog::broker::{Server, ServerConfig};
-use klog::log::ValidBatch;
-use klog::replica::Acks;
-use klog::wire::api::k16_list_groups::ListGroupsRequest;
-use klog::wire::api::k66_list_transactions::ListTransactionsRequest;
-use klog::wire::records::{BatchBuilder, BatchOptions};
+use klog::protocol::api::k16_list_groups::ListGroupsRequest;
+use klog::protocol::api::k66_list_transactions::ListTransactionsRequest;
+use klog::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::Node;
 use crate::support::raw::RawConnection;

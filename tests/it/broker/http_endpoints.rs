@@ -5,12 +5,12 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::IntoRawFd as _;
 
+use klog::broker::peer::Secret;
 use klog::broker::{ClusterConfig, Server, ServerConfig};
-use klog::client::peer::Secret;
-use klog::wire::api::k45_alter_partition_reassignments::{
+use klog::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, RequestPartition, RequestTopic,
 };
-use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klog::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use crate::support::cli::{lines, ok};
 use crate::support::http::{get, http_address, send_request};

@@ -1,8 +1,8 @@
 //! Fetches from logs that span several leader epochs.
 
-use klog::wire::api::k01_fetch::{self as k01, FetchRequest};
-use klog::wire::codec::Records;
-use klog::wire::records::split_batches;
+use klog::protocol::api::k01_fetch::{self as k01, FetchRequest};
+use klog::protocol::codec::Records;
+use klog::protocol::records::split_batches;
 
 use crate::support::cli::ok;
 use crate::support::raw::RawConnection;

@@ -3,8 +3,8 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::Command;
 
-use klog::wire::api::k03_metadata::MetadataRequest;
-use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
 use nix::sys::stat::Mode;
 use serde_json::{Value, json};
 

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use klog::broker::Partition;
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k01_fetch as k01;
-use klog::wire::api::k19_create_topics::{
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k01_fetch as k01;
+use klog::protocol::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
 };
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{BatchBuilder, BatchOptions};
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::cli::{check, ok};
 use crate::support::http::{get, http_address};

@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use klog::types::{Offset, TopicId};
-use klog::wire::api::{
+use klog::protocol::api::{
     Request, k19_create_topics as create, k27_write_txn_markers as markers,
     k30_create_acls as acls, k44_incremental_alter_configs as configs,
     k49_alter_client_quotas as quotas, k76_share_group_heartbeat as heartbeat,
@@ -12,9 +11,10 @@ use klog::wire::api::{
     k79_share_acknowledge as acknowledge, k90_describe_share_group_offsets as offsets,
     k91_alter_share_group_offsets as alter, k92_delete_share_group_offsets as delete,
 };
-use klog::wire::codec::Wire;
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::protocol::codec::Wire;
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::types::{Offset, TopicId};
 
 use crate::support::in_process::InProcessCluster;
 use crate::support::produce::Produce;
@@ -488,7 +488,7 @@ async fn dead_letters_copy_the_records_that_fit_into_a_created_topic() {
         if let Some(limit) = limit {
             queue.set("dlq.g", "max.message.bytes", limit);
             for id in 1..=3 {
-                let is_set = |topic: &klog::controller::Topic| {
+                let is_set = |topic: &klog::broker::controller::Topic| {
                     topic.settings.values().any(|value| value == limit)
                 };
                 queue

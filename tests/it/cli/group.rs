@@ -3,9 +3,9 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 
-use klog::wire::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::wire::api::k14_sync_group::SyncGroupRequest;
-use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
+use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::protocol::api::k14_sync_group::SyncGroupRequest;
+use klog::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
 
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::proxy::ProxiedNode;

@@ -1,6 +1,6 @@
 //! A lag that is unknown or partial never looks like a group that has caught up.
 
-use klog::wire::api::k08_offset_commit::{OffsetCommitRequest, RequestPartition, RequestTopic};
+use klog::protocol::api::k08_offset_commit::{OffsetCommitRequest, RequestPartition, RequestTopic};
 use serde_json::{Value, json};
 
 use crate::support::Node;

@@ -3,11 +3,11 @@
 
 use std::sync::mpsc;
 
-use klog::wire::api::ApiKey;
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k03_metadata::MetadataRequest;
-use klog::wire::api::k18_api_versions::ApiVersionsRequest;
-use klog::wire::api::k32_describe_configs::{
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult,
 };
 use nix::sys::signal::Signal;

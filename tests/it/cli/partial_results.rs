@@ -3,26 +3,32 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klog::wire::api::ApiKey;
-use klog::wire::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
-use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
-use klog::wire::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
-use klog::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
-use klog::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use klog::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klog::wire::api::k20_delete_topics::{self as k20, DeleteTopicsRequest, DeleteTopicsResponse};
-use klog::wire::api::k29_describe_acls::{self as k29, DescribeAclsRequest, DescribeAclsResponse};
-use klog::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
-use klog::wire::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
-use klog::wire::api::k42_delete_groups::{self as k42, DeleteGroupsRequest, DeleteGroupsResponse};
-use klog::wire::api::k45_alter_partition_reassignments::{
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use klog::protocol::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
+use klog::protocol::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
+use klog::protocol::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
+use klog::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klog::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klog::protocol::api::k20_delete_topics::{
+    self as k20, DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use klog::protocol::api::k29_describe_acls::{
+    self as k29, DescribeAclsRequest, DescribeAclsResponse,
+};
+use klog::protocol::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
+use klog::protocol::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
+use klog::protocol::api::k42_delete_groups::{
+    self as k42, DeleteGroupsRequest, DeleteGroupsResponse,
+};
+use klog::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
-use klog::wire::api::k46_list_partition_reassignments::{
+use klog::protocol::api::k46_list_partition_reassignments::{
     self as k46, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use klog::wire::api::k55_describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
-use klog::wire::error::ErrorCode;
+use klog::protocol::api::k55_describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
+use klog::protocol::error::ErrorCode;
 
 use crate::support::Node;
 use crate::support::cli::{check, klog, ok};

@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use klog::wire::api::k03_metadata::MetadataRequest;
+use klog::protocol::api::k03_metadata::MetadataRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -605,7 +605,10 @@ fn linger_batches_rate_limited_records() {
     let node = Node::start();
     ok(&node, &["produce", "t", "--rate", "20", "-X", "linger.ms=50000"], b"a\nb\nc\n");
     let stored = fs::read(node.data().join(format!("t-0/{:020}.log", 0))).unwrap();
-    assert_eq!(klog::wire::records::BatchView::first(&stored).unwrap().header().records_count, 3);
+    assert_eq!(
+        klog::protocol::records::BatchView::first(&stored).unwrap().header().records_count,
+        3
+    );
 }
 
 /// With acks=0, a broker can signal an error only by closing the connection.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use klog::wire::api::ApiKey;
-use klog::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use klog::wire::error::ErrorCode;
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klog::protocol::error::ErrorCode;
 use nix::sys::signal::Signal;
 
 use crate::support::cli::{check, klog, lines, ok};

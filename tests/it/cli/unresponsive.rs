@@ -6,11 +6,11 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
-use klog::wire::api::k18_api_versions::ApiVersionsRequest;
-use klog::wire::api::{ApiKey, Request};
-use klog::wire::error::ErrorCode;
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k02_list_offsets::ListOffsetsRequest;
+use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::protocol::api::{ApiKey, Request};
+use klog::protocol::error::ErrorCode;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -10,9 +10,9 @@ use klog::client::{
     ConfigResource, Consumer, Event, Isolation, NewRecord, NewTopic, OffsetSpec, Position,
     Producer, PushError,
 };
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::Header;
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
-use klog::wire::error::ErrorCode;
-use klog::wire::records::Header;
 use nix::sys::signal::Signal;
 
 use crate::support::{Node, TEST_TIMEOUT};

@@ -6,9 +6,11 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
-use klog::wire::api::k17_sasl_handshake::SaslHandshakeRequest;
-use klog::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use klog::wire::error::ErrorCode;
+use klog::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use klog::protocol::api::k36_sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use klog::protocol::error::ErrorCode;
 
 use crate::support::TEST_TIMEOUT;
 use crate::support::proxy::ProxiedNode;

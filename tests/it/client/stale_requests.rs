@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use klog::client::{Client, ClientConfig, CommittedOffset, Consumer, Event};
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::ApiKey;
-use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
 
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::proxy::ProxiedNode;

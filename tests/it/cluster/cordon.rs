@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use klog::wire::api::k34_alter_replica_log_dirs::{
+use klog::protocol::api::k34_alter_replica_log_dirs::{
     AlterReplicaLogDirsRequest, RequestDir, RequestTopic,
 };
-use klog::wire::api::k35_describe_log_dirs::{DescribeLogDirsRequest, ResponseResult};
-use klog::wire::api::k37_create_partitions::{self, CreatePartitionsRequest};
-use klog::wire::error::ErrorCode;
+use klog::protocol::api::k35_describe_log_dirs::{DescribeLogDirsRequest, ResponseResult};
+use klog::protocol::api::k37_create_partitions::{self, CreatePartitionsRequest};
+use klog::protocol::error::ErrorCode;
 
 use crate::support::raw::RawConnection;
 use crate::support::sandbox::Sandbox;

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::broker::{ClusterConfig, Peers, Server, ServerConfig};
-use klog::client::peer::{
+use klog::broker::peer::{
     AcceptedPeer, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
     Secret, admit,
 };
+use klog::broker::{ClusterConfig, Peers, Server, ServerConfig};
+use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::protocol::api::k30003_faults::FaultsRequest;
 use klog::types::{BrokerId, Uuid};
-use klog::wire::api::k03_metadata::MetadataRequest;
-use klog::wire::api::k30003_faults::FaultsRequest;
 use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -114,7 +114,7 @@ async fn internal_listener_requires_the_cluster_secret() {
 async fn client_listener_rejects_internal_api_keys() {
     let node = Node::start().await;
     let stream = TcpStream::connect(node.server.address()).await.unwrap();
-    let client = PeerConnection::over(stream, id(1), klog::client::peer::FaultGate::open());
+    let client = PeerConnection::over(stream, id(1), klog::broker::peer::FaultGate::open());
     assert!(client.call(12, &MetadataRequest::default()).await.is_ok());
     let rejected = timeout(
         TEST_TIMEOUT,
@@ -134,7 +134,7 @@ async fn injected_faults_delay_messages_without_losing_them() {
     let other = node.open(1, &handshake_config(Some(3), "s")).await.unwrap();
     let request = MetadataRequest::default();
     let stream = TcpStream::connect(node.server.address()).await.unwrap();
-    let client = PeerConnection::over(stream, id(1), klog::client::peer::FaultGate::open());
+    let client = PeerConnection::over(stream, id(1), klog::broker::peer::FaultGate::open());
     peer.call(12, &request).await.unwrap();
 
     operator

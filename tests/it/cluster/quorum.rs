@@ -4,27 +4,27 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use klog::client::peer::{FaultGate, PeerConnection, PeerConnectionClass};
-use klog::types::Uuid;
-use klog::wire::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
-use klog::wire::api::k10_find_coordinator::{FindCoordinatorRequest, ResponseCoordinator};
-use klog::wire::api::k18_api_versions::ApiVersionsRequest;
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::wire::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
-use klog::wire::api::k43_elect_leaders::{self as k43, ElectLeadersRequest};
-use klog::wire::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
-use klog::wire::api::k51_alter_user_scram_credentials::{
+use klog::broker::peer::{FaultGate, PeerConnection, PeerConnectionClass};
+use klog::protocol::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
+use klog::protocol::api::k10_find_coordinator::{FindCoordinatorRequest, ResponseCoordinator};
+use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::protocol::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
+use klog::protocol::api::k43_elect_leaders::{self as k43, ElectLeadersRequest};
+use klog::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
+use klog::protocol::api::k51_alter_user_scram_credentials::{
     self as k51, AlterUserScramCredentialsRequest,
 };
-use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
-use klog::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
-use klog::wire::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
-use klog::wire::api::k30002_forward::{ForwardRequest, RESPONDED};
-use klog::wire::api::{ApiKey, Request, k55_describe_quorum as k55};
-use klog::wire::codec::{Reader, Wire as _};
-use klog::wire::error::ErrorCode;
-use klog::wire::header::{RequestHeader, encode_request};
+use klog::protocol::api::k60_describe_cluster::DescribeClusterRequest;
+use klog::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
+use klog::protocol::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
+use klog::protocol::api::k30002_forward::{ForwardRequest, RESPONDED};
+use klog::protocol::api::{ApiKey, Request, k55_describe_quorum as k55};
+use klog::protocol::codec::{Reader, Wire as _};
+use klog::protocol::error::ErrorCode;
+use klog::protocol::header::{RequestHeader, encode_request};
+use klog::types::Uuid;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -546,7 +546,7 @@ async fn second_process_with_the_same_node_id_is_not_mistaken_for_the_node() {
             id(4),
             PeerConnectionClass::Ping,
             0,
-            &klog::wire::api::k18_api_versions::ApiVersionsRequest::default(),
+            &klog::protocol::api::k18_api_versions::ApiVersionsRequest::default(),
         )
         .await
         .unwrap();
@@ -599,7 +599,7 @@ async fn isolated_controller_does_not_confirm_a_no_op() {
         .server(alone)
         .node()
         .controller_client
-        .control(klog::controller::Command::DeleteAcls(Vec::new()))
+        .control(klog::broker::controller::Command::DeleteAcls(Vec::new()))
         .await;
     assert!(response.is_err(), "{response:?}");
     nodes.heal(alone);

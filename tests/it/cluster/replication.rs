@@ -12,12 +12,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use klog::broker::{Node, Partition};
+use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
+use klog::protocol::api::{k01_fetch as k01, k02_list_offsets as k02};
+use klog::protocol::codec::Records;
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::split_batches;
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
-use klog::wire::api::{k01_fetch as k01, k02_list_offsets as k02};
-use klog::wire::codec::Records;
-use klog::wire::error::ErrorCode;
-use klog::wire::records::split_batches;
 
 use crate::support::TEST_TIMEOUT;
 use crate::support::in_process::{InProcessCluster, id};

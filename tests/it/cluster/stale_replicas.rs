@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
+use klog::protocol::error::ErrorCode;
 use klog::types::WallMs;
-use klog::wire::error::ErrorCode;
 
 use crate::support::assignment::create;
 use crate::support::blocking_producer::BlockingProducer;

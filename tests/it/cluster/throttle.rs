@@ -1,12 +1,12 @@
 //! Replication throttles during a reassignment, configured as Kafka's tools do (KIP-73).
 
 use klog::broker::Node;
-use klog::types::{PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::{
+use klog::protocol::api::{
     k19_create_topics as create, k44_incremental_alter_configs as alter,
     k45_alter_partition_reassignments as reassign,
 };
-use klog::wire::records::{BatchBuilder, BatchOptions};
+use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::in_process::{InProcessCluster, id};
 use crate::support::produce::Produce;

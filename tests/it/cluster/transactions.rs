@@ -5,15 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
+use klog::broker::controller::Topic;
+use klog::broker::coordinator::txn::{TxnResult, TxnState};
 use klog::client::{
     Client, ClientConfig, ClientError, Consumer, Event, NewRecord, Position, Producer,
 };
-use klog::controller::Topic;
-use klog::txn::{TxnResult, TxnState};
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::protocol::error::ErrorCode;
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::wire::error::ErrorCode;
 
 use crate::support::assignment::{create, reassign_to};
 use crate::support::in_process::{InProcessCluster, block, connect, id};
@@ -40,7 +40,7 @@ async fn client(nodes: &InProcessCluster) -> Client {
 
 /// Waits for a running coordinator of a transactional id and returns it.
 async fn coordinator(nodes: &InProcessCluster, id: &str) -> i32 {
-    use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
+    use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
     let request = FindCoordinatorRequest {
         key_type: 1,
         coordinator_keys: vec![id.to_owned()],

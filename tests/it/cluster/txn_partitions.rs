@@ -5,17 +5,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klog::broker::Partition;
-use klog::log::ValidBatch;
-use klog::replica::Acks;
-use klog::types::{Clock as _, PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::wire::api::{
+use klog::broker::log::ValidBatch;
+use klog::broker::replica::Acks;
+use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::protocol::api::{
     k01_fetch as k01, k02_list_offsets as k02, k27_write_txn_markers as k27,
     k61_describe_producers as k61,
 };
-use klog::wire::codec::Records;
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp, split_batches};
+use klog::protocol::codec::Records;
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{
+    Attributes, BatchBuilder, BatchOptions, ProducerStamp, split_batches,
+};
+use klog::types::{Clock as _, PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::in_process::InProcessCluster;
 
@@ -79,7 +81,7 @@ async fn write(nodes: &InProcessCluster, number: i32, producer_id: i64, base_seq
     let batch = ValidBatch::trusted(Bytes::from(builder.finish())).unwrap();
     let written = on.append(&batch, Acks::All, tick, now).unwrap();
     let outcome = on.committed(written.end(), written.epoch, tick, tick.plus_ms(30_000)).await;
-    assert_eq!(outcome, klog::replica::Outcome::Committed);
+    assert_eq!(outcome, klog::broker::replica::Outcome::Committed);
     written.appended.first.get()
 }
 

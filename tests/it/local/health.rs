@@ -1,7 +1,7 @@
 //! `klog cluster health`.
 
-use klog::wire::api::ApiKey;
-use klog::wire::api::k18_api_versions::ApiVersionsRequest;
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
 use serde_json::{Value, json};
 
 use crate::support::cli::ok;

@@ -8,15 +8,15 @@ mod waiting;
 
 use std::fs;
 
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k01_fetch::FetchRequest;
+use klog::protocol::api::k02_list_offsets::ListOffsetsRequest;
+use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::protocol::api::k16_list_groups::ListGroupsRequest;
+use klog::protocol::api::k19_create_topics::CreateTopicsRequest;
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::Uuid;
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k01_fetch::FetchRequest;
-use klog::wire::api::k02_list_offsets::ListOffsetsRequest;
-use klog::wire::api::k03_metadata::MetadataRequest;
-use klog::wire::api::k16_list_groups::ListGroupsRequest;
-use klog::wire::api::k19_create_topics::CreateTopicsRequest;
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{BatchBuilder, BatchOptions};
 use serde_json::{Value, json};
 
 use crate::support::produce::Produce;

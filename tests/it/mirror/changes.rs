@@ -4,11 +4,11 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::time::Instant;
 
-use klog::wire::api::ApiKey;
-use klog::wire::api::k00_produce::{
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic,
 };
-use klog::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use klog::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
 use nix::sys::signal::Signal;
 
 use crate::support::cli::{check, klog, lines, ok};

@@ -4,27 +4,29 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use klog::access::Password;
 use klog::broker::{FirstUser, Server};
 use klog::client::{Client, ClientConfig};
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k01_fetch::{FetchRequest, RequestPartition, RequestTopic as FetchedTopic};
-use klog::wire::api::k03_metadata as k03;
-use klog::wire::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::wire::api::k17_sasl_handshake::SaslHandshakeRequest;
-use klog::wire::api::k18_api_versions::ApiVersionsRequest;
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use klog::wire::api::k36_sasl_authenticate::SaslAuthenticateRequest;
-use klog::wire::api::k50_describe_user_scram_credentials::{
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k01_fetch::{
+    FetchRequest, RequestPartition, RequestTopic as FetchedTopic,
+};
+use klog::protocol::api::k03_metadata as k03;
+use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
+use klog::protocol::api::k50_describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, RequestUser,
 };
-use klog::wire::api::k51_alter_user_scram_credentials::{
+use klog::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestDeletion,
 };
-use klog::wire::codec::Records;
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use klog::protocol::codec::Records;
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use klog::security::Password;
 
 use crate::support::cli::{check, klog, ok};
 use crate::support::in_process::InProcessCluster;

@@ -7,12 +7,12 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use klog::broker::peer::{FaultGate, PeerConnection, Secret};
 use klog::broker::{ClusterConfig, ListenerConfig, Server, ServerConfig};
-use klog::client::peer::{FaultGate, PeerConnection, Secret};
 use klog::config::{self, Settings};
+use klog::protocol::api::Request;
+use klog::protocol::api::k30003_faults::FaultsRequest;
 use klog::types::BrokerId;
-use klog::wire::api::Request;
-use klog::wire::api::k30003_faults::FaultsRequest;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};

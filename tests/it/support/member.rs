@@ -1,11 +1,11 @@
 //! The only member of a classic group, which sends its requests one by one.
 
+use klog::protocol::api::k08_offset_commit::{OffsetCommitRequest, RequestPartition, RequestTopic};
+use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::protocol::api::k13_leave_group::LeaveGroupRequest;
+use klog::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
+use klog::protocol::consumer_protocol::{Subscription, encode_assignment};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
-use klog::wire::api::k08_offset_commit::{OffsetCommitRequest, RequestPartition, RequestTopic};
-use klog::wire::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::wire::api::k13_leave_group::LeaveGroupRequest;
-use klog::wire::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
-use klog::wire::consumer_protocol::{Subscription, encode_assignment};
 
 use super::raw::RawConnection;
 

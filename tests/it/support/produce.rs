@@ -1,10 +1,10 @@
 //! Builds Produce requests.
 
 use bytes::Bytes;
+use klog::protocol::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
+use klog::protocol::codec::Records;
+use klog::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::Uuid;
-use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use klog::wire::codec::Records;
-use klog::wire::records::{BatchBuilder, BatchOptions};
 
 /// Builds a Produce request for one topic. The defaults are `acks=all` and a timeout of 30 s.
 pub struct Produce {

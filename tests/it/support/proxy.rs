@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
-use klog::wire::api::k00_produce::{
+use klog::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestTopicData, ResponsePartitionResponse, ResponseTopic,
 };
-use klog::wire::api::{ApiKey, Request};
-use klog::wire::codec::{Reader, Wire as _, Writer};
-use klog::wire::error::ErrorCode;
-use klog::wire::header::{RequestHeader, encode_request};
+use klog::protocol::api::{ApiKey, Request};
+use klog::protocol::codec::{Reader, Wire as _, Writer};
+use klog::protocol::error::ErrorCode;
+use klog::protocol::header::{RequestHeader, encode_request};
 
 use super::node::Node;
 use super::wait::{TEST_TIMEOUT, until};

@@ -5,11 +5,11 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klog::wire::api::Request;
-use klog::wire::api::k03_metadata::{self, MetadataRequest};
-use klog::wire::api::k19_create_topics::{self, CreateTopicsRequest};
-use klog::wire::codec::{Reader, Wire};
-use klog::wire::header::{RequestHeader, encode_request};
+use klog::protocol::api::Request;
+use klog::protocol::api::k03_metadata::{self, MetadataRequest};
+use klog::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
+use klog::protocol::codec::{Reader, Wire};
+use klog::protocol::header::{RequestHeader, encode_request};
 
 use super::wait::{TEST_TIMEOUT, until};
 

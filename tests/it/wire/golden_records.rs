@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use std::fs;
 
 use bytes::Bytes;
-use klog::wire::api::ApiKey;
-use klog::wire::api::k00_produce::ProduceRequest;
-use klog::wire::api::k01_fetch::FetchResponse;
-use klog::wire::codec::{Reader, Wire};
-use klog::wire::header::RequestHeader;
-use klog::wire::records::{
+use klog::protocol::api::ApiKey;
+use klog::protocol::api::k00_produce::ProduceRequest;
+use klog::protocol::api::k01_fetch::FetchResponse;
+use klog::protocol::codec::{Reader, Wire};
+use klog::protocol::header::RequestHeader;
+use klog::protocol::records::{
     Attributes, BatchBuilder, BatchOptions, BatchView, Compression, ControlType, DecompressedBatch,
     Header, ProducerStamp, Record, split_batches,
 };

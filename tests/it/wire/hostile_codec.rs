@@ -2,13 +2,13 @@
 //! frame's size.
 
 use bytes::Bytes;
-use klog::types::limits;
-use klog::wire::api::ApiKey;
-use klog::wire::codec::Reader;
-use klog::wire::header::RequestHeader;
-use klog::wire::records::{
+use klog::protocol::api::ApiKey;
+use klog::protocol::codec::Reader;
+use klog::protocol::header::RequestHeader;
+use klog::protocol::records::{
     BatchView, Compression, RecordError, compress, decompress, split_batches,
 };
+use klog::types::limits;
 
 use crate::support::allocator::peak_of;
 use crate::support::golden::{frame_lines, unhex};

@@ -5,7 +5,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{
     Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, Permission, ResourceKind,
 };
-use klog::toolkit::acls::{
+use klog::tools::admin::acls::{
     ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
 };
 use serde::Serialize;

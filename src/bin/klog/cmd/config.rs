@@ -7,8 +7,8 @@ use klog::client::{
     concurrently,
 };
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::retention::LossCheck;
-use klog::toolkit::topic_config::{
+use klog::tools::admin::retention::LossCheck;
+use klog::tools::admin::topic_config::{
     Configs, DESCRIBE_TIMEOUT, effective, is_set_by, lowered_default, overrides,
 };
 use klog::types::{BrokerId, CollectMap as _};

@@ -7,12 +7,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klog::inspect::{self, BatchHeader, DataDir, DataDirError, FoundBatch, Partition, Piece};
-use klog::toolkit::format::internal::DecodedRecord;
-use klog::toolkit::format::jsonl::{self, Embed};
-use klog::toolkit::format::output::OutputFormat;
-use klog::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
-use klog::toolkit::format::time::format_time;
+use klog::broker::inspect::{
+    self, BatchHeader, DataDir, DataDirError, FoundBatch, Partition, Piece,
+};
+use klog::records::internal::DecodedRecord;
+use klog::records::jsonl::{self, Embed};
+use klog::records::output::OutputFormat;
+use klog::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use klog::records::time::format_time;
 use serde::Serialize;
 use serde_json::json;
 

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 
 use klog::client::AuthFailure;
 use klog::cluster::{DEFAULT_NAME, Home, named_by_environment};
-pub use klog::toolkit::format::text::shell_quote;
+pub use klog::records::text::shell_quote;
 
 pub use super::acls::ASK_ADMIN;
 use super::acls::{RequiredAcls, Resource};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use klog::cluster::{ShutdownSignal, ShutdownSignals};
 use klog::os::sys;
-use klog::toolkit::CancellationToken;
+use klog::tools::CancellationToken;
 use nix::libc::SIGINT;
 use nix::sys::signal::{Signal, killpg, raise};
 use nix::unistd::tcgetpgrp;

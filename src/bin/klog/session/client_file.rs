@@ -10,9 +10,9 @@ use klog::client::{
     ClientConfig, ConfigError, Property as ClientProperty, ignored_login_options,
     login_module_properties,
 };
+use klog::config::properties::providers::Providers;
+use klog::config::properties::{self, Property};
 use klog::registry::{ISSUER_PROPERTY, URL_PROPERTY};
-use klog::toolkit::properties::providers::Providers;
-use klog::toolkit::properties::{self, Property};
 use klog::types::shown_key;
 
 use super::profiles::Profile;

@@ -1,13 +1,15 @@
-//! Authorization checks for handlers. The rules are in [`crate::access`]. Without an authorizer, a
+//! Authorization checks for handlers. The rules are in [`crate::security`]. Without an authorizer, a
 //! check only reads an `Option`.
 
-use crate::access::{AclOperation, Authorizer, CLUSTER_NAME, Requester, ResourceKind, USER_PREFIX};
 use crate::broker::error::StartError;
 use crate::broker::telemetry::notices::Denial;
 use crate::broker::to_wire;
 use crate::config::{Scope, Settings, Value, key};
 use crate::host::Instant;
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::{
+    AclOperation, Authorizer, CLUSTER_NAME, Requester, ResourceKind, USER_PREFIX,
+};
 
 use super::context::Context;
 use super::node::Node;

@@ -5,13 +5,13 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::os::FileSlice;
-use crate::wire::api::ApiKey;
-use crate::wire::codec::{Wire, Writer};
+use crate::protocol::api::ApiKey;
+use crate::protocol::codec::{Wire, Writer};
 
 /// Encoded responses in request order.
 ///
 /// Records may stay in their segment files. The encoder then writes only their length, and notes
-/// their position as a [`Gap`](crate::wire::codec::Gap). The connection sends the file region at
+/// their position as a [`Gap`](crate::protocol::codec::Gap). The connection sends the file region at
 /// that position with `sendfile`.
 #[derive(Default)]
 pub struct ResponseBuffer {

@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex};
 
 use crate::broker::drivers::share::ShareConnection;
+use crate::broker::fault::InjectedErrors;
 use crate::broker::state::fetch_history::{CloseProbe, ConnectionFetches};
 use crate::broker::state::interceptor::AttachedTrace;
 use crate::broker::state::peers::ConnectionNumber;
 use crate::broker::storage::partition::Partition;
-use crate::fault::InjectedErrors;
 
 use super::late_faults::LateFaults;
 use super::sequence_gaps::SequenceGaps;

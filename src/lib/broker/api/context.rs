@@ -4,10 +4,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use crate::broker::controller::{ClusterImage, RequestAttempt};
 use crate::broker::state::fetch_history::ClientName;
 use crate::broker::state::listener::Listener;
 use crate::broker::telemetry::notices::Notice;
-use crate::controller::{ClusterImage, RequestAttempt};
 use crate::types::{BrokerId, Uuid};
 
 use super::node::Node;

@@ -11,11 +11,11 @@ use bytes::Bytes;
 use crate::broker::state::quotas::Quotas;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::host::Instant;
-use crate::wire::api::ApiKey;
-use crate::wire::api::k18_api_versions::ResponseApiKey;
-use crate::wire::codec::Reader;
-use crate::wire::error::ErrorCode;
-use crate::wire::header::RequestHeader;
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k18_api_versions::ResponseApiKey;
+use crate::protocol::codec::Reader;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::header::RequestHeader;
 
 use super::buffer::ResponseBuffer;
 use super::coalescer::WriteCoalescer;
@@ -308,7 +308,10 @@ mod tests {
             let (first, last) = ApiKey::try_from(served.api_key).expect("a key of ours").versions();
             assert!(served.max_version <= last);
             assert!(
-                ApiKey::try_from(served.api_key).ok().and_then(crate::fault::layout_of).is_some()
+                ApiKey::try_from(served.api_key)
+                    .ok()
+                    .and_then(crate::broker::fault::layout_of)
+                    .is_some()
             );
             assert!((served.api_key as usize) < crate::broker::telemetry::requests::API_KEYS_END);
             // Only Produce advertises a minimum version that it rejects.

@@ -3,9 +3,9 @@
 
 use std::sync::{Arc, Mutex};
 
+use crate::broker::fault::InjectedErrors;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::watch::Waiter;
-use crate::fault::InjectedErrors;
 
 /// Shared by the interception of one fetch and its handler.
 #[derive(Default)]

@@ -2,12 +2,13 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::access::Authorizer;
 use crate::broker::config::ServerConfig;
+use crate::broker::controller::ClusterImage;
 use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
 use crate::broker::drivers::quorum::{ControllerClient, Elections, QuorumHandle};
 use crate::broker::drivers::share::ShareService;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
+use crate::broker::log::DataDir;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
@@ -26,8 +27,7 @@ use crate::broker::storage::partition::Partition;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::config::BrokerConfig;
-use crate::controller::ClusterImage;
-use crate::log::DataDir;
+use crate::security::Authorizer;
 use crate::types::{BrokerId, Clock, SystemClock, TopicPartition};
 
 /// The parts of a running node. Request handlers reach it through

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-use crate::access::{QuotaClient, QuotaKey};
 use crate::broker::state::quotas::Quotas;
 use crate::host::Instant;
+use crate::protocol::api::ApiKey;
+use crate::security::{QuotaClient, QuotaKey};
 use crate::types::limits::PARTITIONS_PER_REQUEST_MAX;
 use crate::types::{Clock, SystemClock, Tick};
-use crate::wire::api::ApiKey;
 
 use super::context::Context;
 

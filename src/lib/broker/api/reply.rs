@@ -9,10 +9,10 @@ use crate::broker::telemetry::notices::CloseReason;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::host::Instant;
 use crate::os::FileSlice;
-use crate::wire::api::ApiKey;
-use crate::wire::codec::{Reader, Wire};
-use crate::wire::error::ErrorCode;
-use crate::wire::header::RequestHeader;
+use crate::protocol::api::ApiKey;
+use crate::protocol::codec::{Reader, Wire};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::header::RequestHeader;
 
 use super::buffer::ResponseBuffer;
 use super::coalescer::WriteCoalescer;

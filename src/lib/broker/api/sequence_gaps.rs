@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
+use crate::protocol::records::{BatchHeader, BatchView};
 use crate::types::Sequence;
 use crate::types::limits::{GAPS_MAX, PRODUCER_BATCHES_KEPT};
-use crate::wire::records::{BatchHeader, BatchView};
 
 /// The rejected batches of one connection. The key is a hash of the producer id and the partition,
 /// whose name may be long.

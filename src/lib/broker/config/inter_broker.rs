@@ -80,7 +80,7 @@ mod tests {
     use super::*;
     use crate::broker::config::ClusterConfig;
     use crate::broker::config::listeners::{ListenerConfig, ListenerError};
-    use crate::client::peer::Secret;
+    use crate::broker::peer::Secret;
 
     /// Returns the mode of a node with a TLS listener, or `None` if it must not start. `plain` is
     /// the address of a plaintext listener.

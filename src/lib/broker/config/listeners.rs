@@ -1,7 +1,7 @@
 //! Client listener configuration (KIP-103): names, security protocols and per-listener overrides.
 
-use crate::access::{DeclaredUsers, PLAIN_MODULE};
 use crate::config::{self, JAAS, Settings, items_of};
+use crate::security::{DeclaredUsers, PLAIN_MODULE};
 use crate::types::{CollectMap as _, HostPort};
 
 use super::ServerConfig;

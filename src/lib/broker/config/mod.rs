@@ -8,10 +8,10 @@ pub mod protocol_map;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use crate::access::Password;
-use crate::client::peer::Secret;
+use crate::broker::peer::Secret;
 use crate::config::{BrokerConfig, Settings};
 use crate::os::memory_limit;
+use crate::security::Password;
 use crate::types::{BrokerId, HostPort};
 
 use listeners::ListenerConfig;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::broker::partition::Holdback;
 use crate::broker::telemetry::notices::Notice;
-use crate::partition::Holdback;
 use crate::types::{BrokerId, Offset, Tick, TopicPartition};
 
 /// How long an in-sync replica may go without compacting any further. It normally catches up in its

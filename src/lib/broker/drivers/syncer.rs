@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::broker::log::{CheckpointReason, JournalError, JournalFrame, Log, SyncPlan, SyncPoint};
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::state::metadata::Metadata;
 use crate::broker::storage::flushes::Flushes;
@@ -18,7 +19,6 @@ use crate::broker::telemetry::notices::FileOperation;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
-use crate::log::{CheckpointReason, JournalError, JournalFrame, Log, SyncPlan, SyncPoint};
 use crate::types::{Clock as _, SystemClock, backoff};
 
 /// A frame of this size takes no further partition.

@@ -8,11 +8,11 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio_rustls::rustls::ServerConnection;
 
-use crate::accept::AcceptLoop;
 use crate::broker::api::node::Node;
+use crate::broker::peer::{PeerConnectionClass, enable_dead_peer_detection};
 use crate::broker::state::peers::{ConnectionNumber, IncomingPeer};
-use crate::client::peer::{PeerConnectionClass, enable_dead_peer_detection};
 use crate::host::net::TcpStream;
+use crate::net::accept::AcceptLoop;
 use crate::os::Acceptor;
 
 use super::connection::{self, Caller};

@@ -6,11 +6,11 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::access::{Credential, Mechanism};
+use crate::broker::controller::ClusterImage;
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::controller::ClusterImage;
 use crate::host::net::TcpStream;
 use crate::os;
+use crate::security::{Credential, Mechanism};
 
 /// A client's socket, and the credentials on which its session depends.
 pub struct ClientSession {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::Mechanism;
 use crate::broker::api::node::Node;
 use crate::broker::config::ServerConfig;
+use crate::broker::controller::{Command, CredentialChange, SaltedPassword};
 use crate::broker::error::StartError;
 use crate::broker::net::connection::sasl::nonce;
 use crate::broker::telemetry::notices::Notice;
-use crate::controller::{Command, CredentialChange, SaltedPassword};
+use crate::security::Mechanism;
 use crate::types::limits;
 
 /// Creates the configured users if the cluster has no users at all. The option tends to stay in a

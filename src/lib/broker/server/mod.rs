@@ -20,13 +20,13 @@ use crate::broker::api::node::Node;
 use crate::broker::config::ServerConfig;
 use crate::broker::drivers::quorum::{self, BrokerEndpoints, QuorumHandle};
 use crate::broker::error::{PartitionsError, StartError};
+use crate::broker::log::LogError;
 use crate::broker::net::accept::{Connections, accept};
 use crate::broker::net::{http, internal};
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::runtime::waker::WorkerWaker;
 use crate::host::{self, JoinSet};
-use crate::log::LogError;
 use crate::os::Acceptor;
 use crate::types::join_host_port;
 

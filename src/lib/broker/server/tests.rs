@@ -114,7 +114,7 @@ async fn a_panic_under_a_partition_lock_stops_the_node_and_keeps_the_checkpoints
             server
                 .node
                 .data_dir
-                .read_checkpoint(crate::log::Checkpoint::HighWatermark)
+                .read_checkpoint(crate::broker::log::Checkpoint::HighWatermark)
                 .expect("reads")
                 .len(),
             1

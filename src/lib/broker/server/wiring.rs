@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::access::Windows;
 use crate::broker::api::authorization::authorizer_of;
 use crate::broker::api::node::{Node, RequestPools};
 use crate::broker::config::ServerConfig;
@@ -19,6 +18,7 @@ use crate::broker::drivers::share::ShareService;
 use crate::broker::drivers::syncer::Syncer;
 use crate::broker::drivers::txn::{TxnCoordinators, TxnService};
 use crate::broker::error::StartError;
+use crate::broker::log::DataDir;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::state::fetch_history::FetchHistory;
@@ -35,7 +35,7 @@ use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::requests::RequestMetrics;
 use crate::config::{BrokerConfig, cordon};
 use crate::host;
-use crate::log::DataDir;
+use crate::security::Windows;
 use crate::types::{BrokerId, Clock as _, SystemClock, Uuid, limits};
 
 /// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.

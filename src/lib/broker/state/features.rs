@@ -1,6 +1,6 @@
 //! The feature levels that ApiVersions and UpdateFeatures report (KIP-584).
 
-use crate::wire::api::k18_api_versions::{ResponseFinalizedFeature, ResponseSupportedFeature};
+use crate::protocol::api::k18_api_versions::{ResponseFinalizedFeature, ResponseSupportedFeature};
 
 /// A feature flag. Its level is fixed, because klog has no older behaviour to downgrade to.
 pub struct Feature {

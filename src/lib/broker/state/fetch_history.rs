@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
+use crate::broker::controller::ClusterImage;
+use crate::broker::fault::NODE_OF;
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::controller::ClusterImage;
-use crate::fault::NODE_OF;
-use crate::types::WallMs;
-use crate::wire::api::k30030_describe_fetches::{
+use crate::protocol::api::k30030_describe_fetches::{
     DescribeFetchesResponse, ResponseConnection, ResponseMember, ResponsePartition,
 };
+use crate::types::WallMs;
 
 use super::fetch_sessions::TopicRef;
 

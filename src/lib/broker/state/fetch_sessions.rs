@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::broker::storage::watch::{Waiter, Watch};
+use crate::protocol::api::k01_fetch::{FetchRequest, RequestPartition, ResponsePartition};
 use crate::types::limits::{FETCH_SESSION_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::types::{Tick, TopicId};
-use crate::wire::api::k01_fetch::{FetchRequest, RequestPartition, ResponsePartition};
 
 /// How a request identifies a topic: by name, or by id from version 13. A session cannot switch
 /// between the two.
@@ -570,7 +570,7 @@ fn has_valid_names(requested: &[(TopicRef, RequestPartition)]) -> bool {
 }
 
 fn has_records(response: &ResponsePartition) -> bool {
-    use crate::wire::codec::Records;
+    use crate::protocol::codec::Records;
     match &response.records {
         Records::Null => false,
         Records::Here(bytes) => !bytes.is_empty(),
@@ -582,8 +582,8 @@ fn has_records(response: &ResponsePartition) -> bool {
 mod tests {
     use super::*;
     use crate::broker::storage::watch::Watches;
-    use crate::wire::api::k01_fetch::{RequestForgottenTopicsData, RequestTopic};
-    use crate::wire::codec::Records;
+    use crate::protocol::api::k01_fetch::{RequestForgottenTopicsData, RequestTopic};
+    use crate::protocol::codec::Records;
 
     const T0: Tick = Tick::from_ms(1000);
     const T1: Tick = Tick::from_ms(1001);

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
+use crate::broker::fault::store::{self, StoredFault};
+use crate::broker::fault::{Filter, NODE_OF};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::fault::store::{self, StoredFault};
-use crate::fault::{Filter, NODE_OF};
-use crate::wire::api::k30008_trace::{TraceResponse, TracedRequest};
+use crate::protocol::api::k30008_trace::{TraceResponse, TracedRequest};
 
 /// The approximate limit on the memory of one trace's queue.
 const QUEUE_BYTES_MAX: usize = 4 << 20;

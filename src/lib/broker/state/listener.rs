@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::access::{DeclaredUsers, SaslMechanism};
 use crate::broker::config::ServerConfig;
 use crate::broker::config::listeners::{
     ListenerConfig, MECHANISMS, Protocol, declared_users, listener_settings, set,
@@ -10,6 +9,7 @@ use crate::broker::config::listeners::{
 use crate::broker::error::StartError;
 use crate::client::LoginMechanism;
 use crate::config::{Settings, items_of};
+use crate::security::{DeclaredUsers, SaslMechanism};
 use crate::types::HostPort;
 
 use super::oauth::TokenValidator;

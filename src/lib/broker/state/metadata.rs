@@ -13,17 +13,17 @@ use tokio::time::Instant;
 
 use crate::broker::config::ServerConfig;
 use crate::broker::config::inter_broker::{TLS_MODE, TlsMode};
+use crate::broker::controller::{Broker, ClusterImage, Resource};
 use crate::broker::error::{KAFKAS_LOG, MetadataError};
+use crate::broker::log::{DataDir, MetaProperties};
+use crate::broker::replica::ReplicaError;
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::storage::partitions::{ReconcileTarget, Topic};
 use crate::config::{BrokerConfig, Layers, Settings, cordon};
-use crate::controller::{Broker, ClusterImage, Resource};
 use crate::host;
-use crate::log::{DataDir, MetaProperties};
-use crate::replica::ReplicaError;
+use crate::protocol::error::ErrorCode;
 use crate::types::files::{DIVERGED_QUORUM, OLD_METADATA, OUTDATED, QUORUM, QUORUM_LOG};
 use crate::types::{BrokerId, Clock, PartitionIndex, Uuid};
-use crate::wire::error::ErrorCode;
 
 /// How long Metadata responses still list a fenced broker. This is Kafka's default
 /// `broker.session.timeout.ms`.

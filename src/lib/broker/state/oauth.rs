@@ -10,13 +10,13 @@ use percent_encoding::percent_decode_str;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::access::jwt::{ExpectedClaims, KeySet, TokenError};
-use crate::access::{Password, jaas_options};
 use crate::broker::config::listeners::set;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
-use crate::client::http::{HttpClient, HttpEndpoint, HttpPolicy, Method};
-use crate::client::security::{StoreSource, TlsClientConfig, TrustStore};
 use crate::config::{self, JAAS, Scope, Settings};
+use crate::net::http_client::{HttpClient, HttpEndpoint, HttpPolicy, Method};
+use crate::security::jwt::{ExpectedClaims, KeySet, TokenError};
+use crate::security::tls::{StoreSource, TlsClientConfig, TrustStore};
+use crate::security::{Password, jaas_options};
 use crate::types::WallMs;
 use crate::types::backoff::{self, Backoff};
 

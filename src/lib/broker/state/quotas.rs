@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::access::{QuotaTracker, Windows};
+use crate::broker::controller::Access;
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::controller::Access;
+use crate::security::{QuotaTracker, Windows};
 use crate::types::Tick;
 
 /// The client quotas and their usage on this node.

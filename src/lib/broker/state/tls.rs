@@ -15,13 +15,13 @@ use tokio_rustls::rustls::{
     SignatureScheme,
 };
 
-use crate::access::{Password, SubjectRules, subject_of};
 use crate::broker::config::listeners::{CLIENT_AUTH, KEYSTORE_CHAIN, KEYSTORE_LOCATION, set};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::telemetry::notices::{Notice, Notices};
-use crate::client::security::trust::{self, SignatureResult, TrustedCertificates};
-use crate::client::security::{KeyStore, StoreSource, TlsClientConfig, TrustStore, invalid_input};
 use crate::config::{Settings, items_of};
+use crate::security::tls::trust::{self, SignatureResult, TrustedCertificates};
+use crate::security::tls::{KeyStore, StoreSource, TlsClientConfig, TrustStore, invalid_input};
+use crate::security::{Password, SubjectRules, subject_of};
 
 /// The first byte of a TLS connection.
 pub const HANDSHAKE_RECORD: u8 = 22;

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
+use crate::broker::log::DataDir;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::DataDir;
 use crate::os::{DiskSpace, disk_space, is_unwritable};
 use crate::types::limits;
 

@@ -7,13 +7,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
+use crate::broker::log::{LogError, partition_of};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::peer_clocks::PeerClocks;
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::{FileOperation, LogOperation, Notice, Notices};
 use crate::host::{HashMap, Instant};
-use crate::log::{LogError, partition_of};
 use crate::os::{FileSlice, is_disk_failure};
 use crate::types::{Offset, TopicPartition, limits};
 

@@ -5,8 +5,8 @@ use std::sync::Mutex;
 
 use tokio::sync::Notify;
 
+pub use crate::broker::partition::IsrProposal;
 use crate::broker::runtime::lock::MutexExt as _;
-pub use crate::partition::IsrProposal;
 
 /// ISR proposals that have not been sent yet. The queue is bounded because a partition has at most
 /// one outstanding proposal.

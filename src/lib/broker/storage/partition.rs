@@ -20,23 +20,23 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
-use crate::broker::runtime::lock::poisoned;
-use crate::broker::runtime::supervisor::Supervisor;
-use crate::broker::telemetry::notices::LogOperation;
-use crate::controller::Trim;
-use crate::log::{
+use crate::broker::controller::Trim;
+use crate::broker::log::{
     AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidationConfig,
     VerificationGuard,
 };
-use crate::partition::{
+use crate::broker::partition::{
     AppendParams, CompactionReport, Driver, IsrProposal, LeaderCompaction, Observer, SpanParams,
     StorageEvent,
 };
-use crate::replica::{
+use crate::broker::replica::{
     Acks, Assignment, FollowerFetch, IsrResponse, Outcome, Replica, ReplicaError, Ticket,
 };
+use crate::broker::runtime::lock::poisoned;
+use crate::broker::runtime::supervisor::Supervisor;
+use crate::broker::telemetry::notices::LogOperation;
+use crate::protocol::records::{BatchHeader, ProducerStamp};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
-use crate::wire::records::{BatchHeader, ProducerStamp};
 
 use super::faults::StorageFaults;
 use super::isr_proposals::IsrProposals;
@@ -44,7 +44,7 @@ use super::watch::{Watch, Watches};
 use activity::Membership;
 use sync::SyncTracker;
 
-pub use crate::partition::{
+pub use crate::broker::partition::{
     DeleteRecordsError, FetchResult, FetcherAction, FetchingFollower, Isolation, LeaderFetchResult,
     PartitionOffsets, PartitionReadError, ReadParams, ReadPhase, Reader, ReplicaFetchError,
     WriteError, Written,

@@ -18,21 +18,21 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use tokio::sync::Notify;
 
+use crate::broker::controller::{self, ClusterImage};
 use crate::broker::error::PartitionsError;
+use crate::broker::log::{
+    DataDir, DataDirError, Journal, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal,
+    Shutdown,
+};
+use crate::broker::partition::{active_brokers, assignment_of};
+use crate::broker::replica::{LogOffsets, Replica, ReplicaConfig};
 use crate::broker::runtime::lock::{MutexExt as _, poisoned};
 use crate::broker::runtime::pool::cores_count;
 use crate::broker::runtime::supervisor::Job;
 use crate::broker::telemetry::notices::{FileOperation, LogOperation, Notices};
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
-use crate::controller::{self, ClusterImage};
 use crate::host::{HashMap, Instant};
-use crate::log::{
-    DataDir, DataDirError, Journal, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal,
-    Shutdown,
-};
-use crate::partition::{active_brokers, assignment_of};
-use crate::replica::{LogOffsets, Replica, ReplicaConfig};
 use crate::types::files::OPENING;
 use crate::types::{
     BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition,

@@ -1,7 +1,7 @@
 //! Log events for routine state changes: elections, ISR changes, topics, brokers and rebalances.
 
-use crate::controller::{ClusterImage, Record};
-use crate::group;
+use crate::broker::controller::{ClusterImage, Record};
+use crate::broker::coordinator::group;
 use crate::types::BrokerId;
 
 const METADATA_LOG: &str = "klog::metadata";

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use tracing::Level;
 
-use crate::controller::{Broker, ClusterImage, Record};
-use crate::group::Expulsion;
+use crate::broker::controller::{Broker, ClusterImage, Record};
+use crate::broker::coordinator::group::Expulsion;
 use crate::host::{HashMap, Instant};
 use crate::types::limits::{INCIDENTS_LOG_PERIOD, INCIDENTS_LOGGED_MAX};
 use crate::types::{BrokerId, GroupId, Offset, TopicPartition, TransactionalId, visible};

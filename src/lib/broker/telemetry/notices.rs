@@ -8,16 +8,16 @@ use std::sync::Mutex;
 use tokio::sync::Notify;
 use tracing::Level;
 
-use crate::access::{AclOperation, Requester, ResourceKind};
+use crate::broker::log::{DamageReport, DataDirError};
+use crate::broker::peer::HandshakeError;
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::client::peer::HandshakeError;
 use crate::host::Instant;
-use crate::log::{DamageReport, DataDirError};
+use crate::protocol::api::ApiKey;
+use crate::security::{AclOperation, Requester, ResourceKind};
 use crate::types::limits::{
     DENIALS_LOG_PERIOD, DENIALS_LOGGED_MAX, DENIALS_LOGGED_PER_USER_MAX, LOG_LINES_QUEUED_MAX,
 };
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
-use crate::wire::api::ApiKey;
 
 use super::incidents::{Incident, RateLimiter};
 

@@ -5,20 +5,22 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
-use crate::access::Mechanism;
 use crate::client::{Effect, Target};
 use crate::host;
-use crate::types::{CollectMap as _, OrderBy as _};
-use crate::wire::api::k48_describe_client_quotas::{DescribeClientQuotasRequest, RequestComponent};
-use crate::wire::api::k49_alter_client_quotas::{
+use crate::protocol::api::k48_describe_client_quotas::{
+    DescribeClientQuotasRequest, RequestComponent,
+};
+use crate::protocol::api::k49_alter_client_quotas::{
     AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp,
 };
-use crate::wire::api::k50_describe_user_scram_credentials::{
+use crate::protocol::api::k50_describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, RequestUser,
 };
-use crate::wire::api::k51_alter_user_scram_credentials::{
+use crate::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion,
 };
+use crate::security::Mechanism;
+use crate::types::{CollectMap as _, OrderBy as _};
 
 /// The parameters of a user's SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

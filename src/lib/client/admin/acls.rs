@@ -1,13 +1,15 @@
 //! Admin calls for ACLs.
 
 use super::{Admin, ClientError, ItemResults, not_controller_in};
-use crate::access::{
+use crate::client::{Effect, Target};
+use crate::protocol::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
+use crate::protocol::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
+use crate::protocol::api::k31_delete_acls::{
+    DeleteAclsRequest, RequestFilter, ResponseFilterResult,
+};
+use crate::security::{
     Acl, AclEntry, AclOperation, PatternFilter, PatternType, Permission, ResourceKind,
 };
-use crate::client::{Effect, Target};
-use crate::wire::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
-use crate::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
-use crate::wire::api::k31_delete_acls::{DeleteAclsRequest, RequestFilter, ResponseFilterResult};
 
 /// The filter value that matches any resource type, operation or permission.
 const ANY: i8 = 1;

@@ -9,10 +9,10 @@ use futures_util::future::join_all;
 use super::{Admin, ClientError, parse_partition};
 use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Target, Topics};
 use crate::host::JoinSet;
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k35_describe_log_dirs::DescribeLogDirsRequest;
+use crate::protocol::api::k60_describe_cluster::{DescribeClusterRequest, ResponseBroker};
 use crate::types::{BrokerId, OrderBy as _, TopicPartition, join_host_port};
-use crate::wire::api::ApiKey;
-use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
-use crate::wire::api::k60_describe_cluster::{DescribeClusterRequest, ResponseBroker};
 
 const CORDON_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first version of DescribeCluster that can list fenced brokers.
@@ -216,7 +216,7 @@ fn from_metadata(cluster: Arc<Cluster>) -> ClusterInfo {
 
 fn log_dir(
     broker: BrokerId,
-    result: crate::wire::api::k35_describe_log_dirs::ResponseResult,
+    result: crate::protocol::api::k35_describe_log_dirs::ResponseResult,
 ) -> LogDirInfo {
     let mut partitions = Vec::new();
     for topic in result.topics {
@@ -246,7 +246,7 @@ fn log_dir(
 mod tests {
     use super::*;
     use crate::client::fake::FakeBroker;
-    use crate::wire::error::ErrorCode;
+    use crate::protocol::error::ErrorCode;
 
     #[tokio::test]
     async fn describe_cluster_falls_back_to_metadata() {

@@ -2,14 +2,14 @@
 
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
 use crate::client::Target;
-use crate::types::{BrokerId, OrderBy as _};
-use crate::wire::api::k32_describe_configs::{
+use crate::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, RequestResource, ResponseConfig,
 };
-use crate::wire::api::k44_incremental_alter_configs::{
+use crate::protocol::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, RequestConfig as AlterOnWire, RequestResource as AlterResource,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, OrderBy as _};
 
 /// The type of a config resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

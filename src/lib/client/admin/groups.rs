@@ -11,31 +11,31 @@ use super::{
 use crate::client::internal_topics::GROUPS_TOPIC;
 use crate::client::target::is_coordinator_error;
 use crate::client::{Client, CoordinatorKey, Effect, Outcome, Target, concurrently};
+use crate::protocol::api::k08_offset_commit::{
+    OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition,
+    RequestTopic as CommitTopic,
+};
+use crate::protocol::api::k09_offset_fetch::{
+    OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic,
+    RequestTopic as FetchTopic,
+};
+use crate::protocol::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
+use crate::protocol::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
+use crate::protocol::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
+use crate::protocol::api::k42_delete_groups::DeleteGroupsRequest;
+use crate::protocol::api::k47_offset_delete::{
+    OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic,
+};
+use crate::protocol::api::k69_consumer_group_describe::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
+    ResponseMember as ConsumerGroupMember, ResponseTopicPartition,
+};
+use crate::protocol::consumer_protocol::{Subscription, decode_assignment};
+use crate::protocol::error::ErrorCode;
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName,
     TopicPartition,
 };
-use crate::wire::api::k08_offset_commit::{
-    OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition,
-    RequestTopic as CommitTopic,
-};
-use crate::wire::api::k09_offset_fetch::{
-    OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic,
-    RequestTopic as FetchTopic,
-};
-use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
-use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
-use crate::wire::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
-use crate::wire::api::k42_delete_groups::DeleteGroupsRequest;
-use crate::wire::api::k47_offset_delete::{
-    OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic,
-};
-use crate::wire::api::k69_consumer_group_describe::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse,
-    ResponseMember as ConsumerGroupMember, ResponseTopicPartition,
-};
-use crate::wire::consumer_protocol::{Subscription, decode_assignment};
-use crate::wire::error::ErrorCode;
 
 /// The state of a group that may have members, if the broker cannot describe them.
 const UNKNOWN_STATE: &str = "Unknown";
@@ -327,7 +327,7 @@ impl Admin {
             groups: vec![group.to_owned()],
             ..DescribeGroupsRequest::default()
         };
-        let code = |r: &crate::wire::api::k15_describe_groups::DescribeGroupsResponse| {
+        let code = |r: &crate::protocol::api::k15_describe_groups::DescribeGroupsResponse| {
             r.groups.first().map_or(0, |g| g.error_code)
         };
         let key = CoordinatorKey::group(group);
@@ -539,7 +539,7 @@ impl Admin {
     ) -> Result<ItemResults<String, ()>, ClientError> {
         let delete = async |group: &String| {
             let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-            let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| {
+            let code = |r: &crate::protocol::api::k42_delete_groups::DeleteGroupsResponse| {
                 r.results.first().map_or(ErrorCode::UnknownServerError.code(), |g| g.error_code)
             };
             let key = CoordinatorKey::group(group);
@@ -631,12 +631,13 @@ impl Admin {
                 member_id: member.id.clone(),
                 members: vec![leaving],
             };
-            let code =
-                |r: &crate::wire::api::k13_leave_group::LeaveGroupResponse| match r.members.first()
-                {
-                    Some(member) if r.error_code == 0 => member.error_code,
-                    Some(_) | None => r.error_code,
-                };
+            let code = |r: &crate::protocol::api::k13_leave_group::LeaveGroupResponse| match r
+                .members
+                .first()
+            {
+                Some(member) if r.error_code == 0 => member.error_code,
+                Some(_) | None => r.error_code,
+            };
             let Outcome { result, in_doubt } = self
                 .client
                 .request(Target::Coordinator(&key), &request)
@@ -771,7 +772,7 @@ fn is_of_consumers(protocol_type: &str) -> bool {
 
 fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
     let consumers = is_of_consumers(&described.protocol_type);
-    let member = |m: crate::wire::api::k15_describe_groups::ResponseMember| {
+    let member = |m: crate::protocol::api::k15_describe_groups::ResponseMember| {
         // Other protocol types have their own formats for these bytes.
         let subscribed =
             if consumers { Subscription::decode(m.member_metadata).ok() } else { None };

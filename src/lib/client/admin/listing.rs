@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::super::{ClientError, PartitionInfo, Target, Topics, concurrently};
 use super::Admin;
 use crate::host::Instant;
+use crate::protocol::api::Request;
+use crate::protocol::error::ErrorCode;
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
-use crate::wire::api::Request;
-use crate::wire::error::ErrorCode;
 
 /// How many times a listing is attempted while coordinators keep moving.
 const LISTINGS_MAX: u32 = 5;

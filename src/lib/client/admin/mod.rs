@@ -38,8 +38,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Client, ClientError, Effect};
+use crate::protocol::error::ErrorCode;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
-use crate::wire::error::ErrorCode;
 
 /// Manages topics, configs, consumer groups, transactions, ACLs, users and quotas. Get one from
 /// [`Client::admin`].

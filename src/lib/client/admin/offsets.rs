@@ -4,21 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic, parse_partition};
 use crate::client::{ConnectionClass, Effect, Isolation, Target};
-use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition, WallMs};
-use crate::wire::api::ApiKey;
-use crate::wire::api::k02_list_offsets::{
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, RequestPartition as ListPartition,
     RequestTopic as ListTopic,
 };
-use crate::wire::api::k21_delete_records::{
+use crate::protocol::api::k21_delete_records::{
     DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition as DeletePartition,
     RequestTopic as DeleteTopic,
 };
-use crate::wire::api::k23_offset_for_leader_epoch::{
+use crate::protocol::api::k23_offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, RequestPartition as EpochPartition,
     RequestTopic as EpochTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition, WallMs};
 
 /// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,11 +1,11 @@
 //! Queries the operations that the ACLs allow this client's principal (KIP-430).
 
 use super::{Admin, ClientError};
-use crate::access::{AclOperation, ResourceKind};
 use crate::client::Target;
+use crate::protocol::api::k03_metadata::{MetadataRequest, RequestTopic};
+use crate::protocol::api::k60_describe_cluster::DescribeClusterRequest;
+use crate::security::{AclOperation, ResourceKind};
 use crate::types::TopicName;
-use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
-use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
 impl Admin {
     /// Returns the allowed operations for each topic, whether or not it exists. Without `Describe`,

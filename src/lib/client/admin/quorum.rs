@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use super::{Admin, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition};
 use crate::client::connection::api_versions_request;
 use crate::client::{Effect, Outcome, Target, Topics};
-use crate::types::{BrokerId, OrderBy as _, TopicPartition, Uuid};
-use crate::wire::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
-use crate::wire::api::k55_describe_quorum::{
+use crate::protocol::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
+use crate::protocol::api::k55_describe_quorum::{
     DescribeQuorumRequest, RequestPartition, RequestTopic, ResponseCurrentVoter, ResponseObserver,
 };
-use crate::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
-use crate::wire::api::k80_add_raft_voter::AddRaftVoterRequest;
-use crate::wire::api::k81_remove_raft_voter::RemoveRaftVoterRequest;
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
+use crate::protocol::api::k80_add_raft_voter::AddRaftVoterRequest;
+use crate::protocol::api::k81_remove_raft_voter::RemoveRaftVoterRequest;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, OrderBy as _, TopicPartition, Uuid};
 
 /// The topic name that DescribeQuorum uses for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic};
 use crate::client::{Cluster, Effect, Target, Topics};
-use crate::types::{BrokerId, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
-use crate::wire::api::k45_alter_partition_reassignments::{
+use crate::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, RequestPartition as MovePartition,
     RequestTopic as MoveTopic,
 };
-use crate::wire::api::k46_list_partition_reassignments::{
+use crate::protocol::api::k46_list_partition_reassignments::{
     ListPartitionReassignmentsRequest, RequestTopic as ListTopic, ResponsePartition,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
 
 /// An ongoing partition reassignment.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,20 +8,20 @@ use super::{
     Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition,
 };
 use crate::client::{CoordinatorKey, Effect, Target};
-use crate::types::{BrokerId, CollectMap as _, Offset, OrderBy as _, TopicName, TopicPartition};
-use crate::wire::api::k77_share_group_describe::{
+use crate::protocol::api::k77_share_group_describe::{
     ResponseMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
-use crate::wire::api::k90_describe_share_group_offsets::{
+use crate::protocol::api::k90_describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
 };
-use crate::wire::api::k91_alter_share_group_offsets::{
+use crate::protocol::api::k91_alter_share_group_offsets::{
     self as alter, AlterShareGroupOffsetsRequest,
 };
-use crate::wire::api::k92_delete_share_group_offsets::{
+use crate::protocol::api::k92_delete_share_group_offsets::{
     self as delete, DeleteShareGroupOffsetsRequest,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, CollectMap as _, Offset, OrderBy as _, TopicName, TopicPartition};
 
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

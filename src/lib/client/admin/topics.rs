@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, ItemResults, accept_repeat, not_controller_in, write_unless};
 use crate::client::{Effect, Outcome, Target};
-use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, Uuid};
-use crate::wire::api::k19_create_topics::{
+use crate::protocol::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic as CreateTopic,
     ResponseTopic as CreatedOnWire,
 };
-use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeleteTopic};
-use crate::wire::api::k37_create_partitions::{
+use crate::protocol::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeleteTopic};
+use crate::protocol::api::k37_create_partitions::{
     CreatePartitionsRequest, RequestAssignment as GrowAssignment, RequestTopic as GrowTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, Uuid};
 
 /// A topic to create.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,22 +8,22 @@ use super::{Admin, BrokerErrors, ClientError, ItemResults, indexes_by_topic, par
 use crate::client::error::is_retriable;
 use crate::client::internal_topics::TRANSACTIONS_TOPIC;
 use crate::client::{CoordinatorKey, Effect, Target};
-use crate::types::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs};
-use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use crate::wire::api::k27_write_txn_markers::{
+use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use crate::protocol::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic as MarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use crate::wire::api::k61_describe_producers::{
+use crate::protocol::api::k61_describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, RequestTopic as ProducersTopic,
     ResponseActiveProducer,
 };
-use crate::wire::api::k65_describe_transactions::{
+use crate::protocol::api::k65_describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState,
 };
-use crate::wire::api::k66_list_transactions::{
+use crate::protocol::api::k66_list_transactions::{
     ListTransactionsRequest, ResponseTransactionState as ListedState,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs};
 
 /// An entry of [`Admin::list_transactions`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

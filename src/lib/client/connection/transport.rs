@@ -17,9 +17,9 @@ use tokio::time::Instant;
 
 use crate::client::{ConnectFailure, lock};
 use crate::host;
+use crate::protocol::api::ApiKey;
+use crate::protocol::codec::{Reader, Wire};
 use crate::types::limits;
-use crate::wire::api::ApiKey;
-use crate::wire::codec::{Reader, Wire};
 
 /// A plain or TLS socket.
 pub(super) struct Transport<S> {

@@ -136,8 +136,8 @@ mod tests {
     use super::*;
     use crate::client::Position;
     use crate::client::fake::FakeBroker;
+    use crate::protocol::api::ApiKey;
     use crate::types::{Offset, PartitionIndex, TopicName};
-    use crate::wire::api::ApiKey;
 
     #[tokio::test]
     async fn stale_commit_is_retried_only_for_a_partition_that_was_kept() {

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use super::{Fetched, Position};
+use crate::protocol::records::split_batches;
 use crate::types::{LeaderEpoch, Offset};
-use crate::wire::records::split_batches;
 
 /// The number of epochs kept. An offset from before that many leader changes is committed without
 /// an epoch.

@@ -1,9 +1,9 @@
 //! An incremental fetch session with one broker (KIP-227). After the first request, only changed
 //! partitions are sent.
 
+use crate::protocol::api::k01_fetch::{RequestForgottenTopicsData, RequestPartition, RequestTopic};
+use crate::protocol::error::ErrorCode;
 use crate::types::{FetchOrder, LeaderEpoch, Offset, TopicId, TopicPartition, Uuid};
-use crate::wire::api::k01_fetch::{RequestForgottenTopicsData, RequestPartition, RequestTopic};
-use crate::wire::error::ErrorCode;
 
 /// The fetch parameters of one partition, which the broker caches in the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

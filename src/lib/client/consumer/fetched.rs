@@ -7,12 +7,12 @@ use std::ops::{ControlFlow, Range};
 use bytes::Bytes;
 
 use crate::client::{ClientError, Isolation};
-use crate::types::{
-    LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs, limits,
-};
-use crate::wire::records::{
+use crate::protocol::records::{
     BatchHeader, BatchView, Compression, ControlType, DecompressedBatch, Headers, Record,
     RecordError, TimestampType, split_batches,
+};
+use crate::types::{
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs, limits,
 };
 
 /// The records fetched from one partition. It keeps the whole response buffer in memory.
@@ -390,10 +390,10 @@ fn control_type(batch: &BatchView<'_>) -> Result<Option<ControlType>, RecordErro
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{PartitionIndex, TopicName};
-    use crate::wire::records::{
+    use crate::protocol::records::{
         Attributes, BatchBuilder, BatchMut, BatchOptions, ProducerStamp, control_batch,
     };
+    use crate::types::{PartitionIndex, TopicName};
 
     fn batch(at: i64, values: &[&str], compression: Compression, producer: Option<i64>) -> Vec<u8> {
         let mut builder =

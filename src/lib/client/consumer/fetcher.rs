@@ -21,16 +21,16 @@ use super::{Fetched, Position, millis};
 use crate::client::error::is_retriable;
 use crate::client::{Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics};
 use crate::host::{self, Instant, JoinSet};
+use crate::protocol::api::k01_fetch::{
+    FetchRequest, FetchResponse, ResponseCurrentLeader, ResponsePartition,
+};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{BatchView, split_batches};
 use crate::types::backoff::{self, Backoff};
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
     Uuid, join_host_port, limits,
 };
-use crate::wire::api::k01_fetch::{
-    FetchRequest, FetchResponse, ResponseCurrentLeader, ResponsePartition,
-};
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{BatchView, split_batches};
 
 /// How long a partition waits for a topic that is missing from the metadata.
 const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);

@@ -12,8 +12,8 @@ use super::compressor::{CompressionJob, POOLED_BYTES_MIN};
 use super::{NewRecord, PushError, RecordMetadata};
 use crate::client::{ClientError, Cluster, Codec, ProducerConfig, TopicInfo, lock};
 use crate::host::{self, Instant};
+use crate::protocol::records::{BatchBuilder, BatchOptions, Compression};
 use crate::types::{BrokerId, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs, limits};
-use crate::wire::records::{BatchBuilder, BatchOptions, Compression};
 
 /// A batch that is still open this long after `linger.ms` indicates a slow leader.
 const OVERDUE_AFTER: Duration = Duration::from_millis(200);

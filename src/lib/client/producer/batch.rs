@@ -6,10 +6,10 @@ use super::accumulator::{Accumulator, OpenBatch, Waiter};
 use super::{DeliveryReport, NewRecord, RecordMetadata};
 use crate::client::ClientError;
 use crate::host::Instant;
-use crate::types::{Sequence, TopicPartition, WallMs, limits};
-use crate::wire::records::{
+use crate::protocol::records::{
     Attributes, BatchBuilder, BatchMut, BatchOptions, BatchView, Header, ProducerStamp,
 };
+use crate::types::{Sequence, TopicPartition, WallMs, limits};
 
 /// The producer id and epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock, Mutex, mpsc};
 use std::thread;
 
 use crate::client::lock;
-use crate::wire::records::{BatchBuilder, BatchOptions};
+use crate::protocol::records::{BatchBuilder, BatchOptions};
 
 /// A smaller batch is compressed by the sender, because a hand-off would cost as much.
 pub(super) const POOLED_BYTES_MIN: usize = 16 << 10;

@@ -30,10 +30,10 @@ use tokio::sync::oneshot;
 use super::error::partitions_text;
 use super::{Acks, Client, ClientError, CommittedOffset, ConfigResource, GroupMetadata, lock};
 use crate::host;
+use crate::protocol::records::{Compression, Header};
 use crate::types::{
     BrokerId, Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs,
 };
-use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Topic, WriterState};
 use partitioner::PartitionSelector;
 use sender::{AfterFailure, Sender};

@@ -9,9 +9,9 @@ use super::send_state::PartitionSendState;
 use super::sender::{AfterFailure, IdentityState, Renewal, Sender};
 use crate::client::error::is_retriable;
 use crate::client::{ClientError, lock};
+use crate::protocol::api::k00_produce::{ProduceResponse, ResponsePartitionResponse};
+use crate::protocol::error::ErrorCode;
 use crate::types::{CollectMap as _, Offset, TopicPartition, WallMs, join_host_port};
-use crate::wire::api::k00_produce::{ProduceResponse, ResponsePartitionResponse};
-use crate::wire::error::ErrorCode;
 
 impl Sender {
     pub(super) fn on_response(

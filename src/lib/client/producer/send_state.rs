@@ -300,8 +300,8 @@ mod tests {
     use crate::client::ProducerConfig;
     use crate::client::producer::NewRecord;
     use crate::client::producer::accumulator::{Accumulator, Head, WriterState};
+    use crate::protocol::records::BatchView;
     use crate::types::{PartitionIndex, TopicName, TopicPartition};
-    use crate::wire::records::BatchView;
 
     const IDENTITY: Identity = Identity { id: 7, epoch: 0, transactional: false };
 

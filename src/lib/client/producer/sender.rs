@@ -18,13 +18,13 @@ use super::transaction::{Admission, Transactions};
 use crate::client::connection::Connection;
 use crate::client::{Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, lock};
 use crate::host::{self, Instant, JoinSet};
-use crate::types::{BrokerId, Sequence, TopicName, TopicPartition, Uuid};
-use crate::wire::api::k00_produce::{
+use crate::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION,
 };
-use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use crate::wire::codec::Records;
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use crate::protocol::codec::Records;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, Sequence, TopicName, TopicPartition, Uuid};
 
 pub(super) type DeliveryCallback = Box<dyn FnMut(&DeliveryReport) + Send>;
 

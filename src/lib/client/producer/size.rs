@@ -3,7 +3,7 @@
 use super::NewRecord;
 use super::accumulator::{batch_options, record_len};
 use crate::client::ProducerConfig;
-use crate::wire::records::{BatchBuilder, BatchOptions, Compression};
+use crate::protocol::records::{BatchBuilder, BatchOptions, Compression};
 
 impl NewRecord<'_> {
     /// Returns the size that the producer compares with `max.request.size`.

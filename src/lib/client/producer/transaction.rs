@@ -22,19 +22,19 @@ use crate::client::{
     lock,
 };
 use crate::host;
-use crate::types::{LeaderEpoch, TopicId, TopicName, TopicPartition};
-use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use crate::wire::api::k24_add_partitions_to_txn::{
+use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use crate::protocol::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic as AddedTopic,
 };
-use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
-use crate::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
-use crate::wire::api::k28_txn_offset_commit::{
+use crate::protocol::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
+use crate::protocol::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
+use crate::protocol::api::k28_txn_offset_commit::{
     RequestPartition as CommitPartition, RequestTopic as CommitTopic, TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
 };
-use crate::wire::api::{ApiKey, Request};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::{ApiKey, Request};
+use crate::protocol::error::ErrorCode;
+use crate::types::{LeaderEpoch, TopicId, TopicName, TopicPartition};
 
 #[derive(Debug)]
 pub(super) struct Transactions {

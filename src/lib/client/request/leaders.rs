@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::{Effect, Target};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics};
 use crate::host::{Instant, JoinSet};
+use crate::protocol::api::Request;
 use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, TopicPartition};
-use crate::wire::api::Request;
 
 type PartitionResults<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
 

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 use super::error::no_token;
-use crate::access::Password;
 use crate::client::ClientError;
-use crate::client::blocking::spawn_detached;
+use crate::net::blocking::spawn_detached;
+use crate::security::Password;
 use crate::types::backoff;
 
 /// A secret is not used this close to its expiry, because its times are whole seconds and a request

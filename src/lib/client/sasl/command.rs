@@ -11,8 +11,8 @@ use nix::sys::signal::{SigSet, SigmaskHow};
 use super::cache::{FetchError, Issued, Secret, SecretCache};
 use super::error::{no_token, sanitize};
 use super::jwt::jwt_lifetime;
-use crate::access::Password;
 use crate::client::{ClientError, CredentialFailure};
+use crate::security::Password;
 
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

@@ -25,11 +25,11 @@ pub use source::CredentialSource;
 pub(crate) use token::CredentialProvider;
 
 use super::{AuthFailure, Boxed, ClientError, Connection, LoginMechanism, SecurityConfig};
-use crate::access::{ClientExchange, Mechanism, SaslMechanism};
 use crate::host;
-use crate::wire::api::k17_sasl_handshake::SaslHandshakeRequest;
-use crate::wire::api::k36_sasl_authenticate::SaslAuthenticateRequest;
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use crate::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
+use crate::protocol::error::ErrorCode;
+use crate::security::{ClientExchange, Mechanism, SaslMechanism};
 use aws::IamSigner;
 
 /// Kafka rejects a re-authentication that follows the previous one sooner.
@@ -365,8 +365,8 @@ impl SaslExchange<'_> {
 mod tests {
     use super::*;
     use crate::client::fake::{FakeBroker, Script};
-    use crate::wire::api::ApiKey;
-    use crate::wire::api::k03_metadata::MetadataRequest;
+    use crate::protocol::api::ApiKey;
+    use crate::protocol::api::k03_metadata::MetadataRequest;
 
     async fn authenticated(script: Script) -> (Arc<FakeBroker>, Connection) {
         let broker = FakeBroker::start(script).await;

@@ -14,15 +14,17 @@ use super::command::{Invocation, first_line};
 use super::error::{no_token, sanitize};
 use super::jwt::jwt_lifetime;
 use super::source::CredentialSource;
-use crate::access::Password;
-use crate::client::blocking::block_on;
-use crate::client::http::{HttpBody, HttpClient, HttpEndpoint, HttpPolicy, HttpResponse, Method};
-use crate::client::security::TlsClientConfig;
-use crate::client::socks::SocksProxy;
 use crate::client::{
     AuthFailure, ClientError, ConnectFailure, CredentialFailure, OAuthConfig, SecurityConfig,
 };
 use crate::config::text;
+use crate::net::blocking::block_on;
+use crate::net::http_client::{
+    HttpBody, HttpClient, HttpEndpoint, HttpPolicy, HttpResponse, Method,
+};
+use crate::net::socks::SocksProxy;
+use crate::security::Password;
+use crate::security::tls::TlsClientConfig;
 use crate::types::backoff;
 
 const HTTP_POLICY: HttpPolicy = HttpPolicy {

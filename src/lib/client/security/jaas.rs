@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{LoginMechanism, SecurityConfig};
-use crate::access::{Password, SaslMechanism, jaas_options};
 use crate::client::ConfigError;
+use crate::security::{Password, SaslMechanism, jaas_options};
 use crate::types::CollectMap as _;
 
 /// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start

@@ -1,25 +1,16 @@
-//! The TLS and SASL configuration, keystores, and certificate verification.
+//! The TLS and SASL configuration.
 
 use std::collections::BTreeMap;
 use std::io;
 
-mod decrypted;
 mod jaas;
-mod jks;
-mod store;
-pub(crate) mod tls;
-pub(crate) mod trust;
 
 pub(super) use jaas::check_identity_options;
 pub use jaas::{ignored_login_options, login_module_properties};
-pub(crate) use store::invalid_input;
-pub use store::{KeyStore, StoreSource, TrustStore};
-pub(crate) use tls::{
-    CaUsedAsEndEntity, TlsClientConfig, connect_tls, connect_tls_with, tls_config,
-};
 
 use super::sasl::{CredentialSource, MSK_IAM};
-use crate::access::{Password, SaslMechanism};
+use crate::security::tls::{KeyStore, TlsClientConfig, TrustStore};
+use crate::security::{Password, SaslMechanism};
 
 /// TLS and SASL configuration. Both Kafka's and librdkafka's property names are supported.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -8,6 +8,7 @@ use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer};
 
 use super::description::{self, NameSeed};
+use crate::broker::fault::FaultSpec;
 use crate::client::Password;
 use crate::cluster::security::credentials::USER;
 use crate::cluster::store::home::io_error_at;
@@ -15,7 +16,6 @@ use crate::cluster::{
     ClusterError, DescribedNode, Description, OptionChange, PortChoice, Service, Topic,
 };
 use crate::config;
-use crate::fault::FaultSpec;
 use crate::types::TopicName;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";

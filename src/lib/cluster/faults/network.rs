@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use crate::client::peer::PeerError;
+use crate::broker::peer::PeerError;
 use crate::cluster::lifecycle::start::READY_TIMEOUT;
 use crate::cluster::monitor::probe;
 use crate::cluster::{Cluster, ClusterError, ClusterState, State};
+use crate::protocol::api::k01_fetch::FetchRequest;
+use crate::protocol::api::k30003_faults::FaultsRequest;
 use crate::types::{BrokerId, Offset, TopicPartition, Uuid};
-use crate::wire::api::k01_fetch::FetchRequest;
-use crate::wire::api::k30003_faults::FaultsRequest;
 
 /// The maximum network delay that the command line accepts, in milliseconds.
 pub const DELAY_MS_MAX: u32 = 60_000;

@@ -15,8 +15,8 @@ use crate::cluster::system::process::{Process, ProcessState};
 use crate::cluster::system::{ports, spawn};
 use crate::cluster::{Cluster, ClusterError, ClusterState, NodeState, State};
 use crate::os::{stop_listening, sys};
+use crate::protocol::api::k60_describe_cluster::DescribeClusterRequest;
 use crate::types::BrokerId;
-use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
 /// How long the cluster may take to fence a paused node. Kafka's default session timeout is 9 s,
 /// and a controller election may come first.

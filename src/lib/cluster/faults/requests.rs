@@ -1,17 +1,17 @@
-//! Adds, lists and removes request faults. Their files are the only state; see `fault/README.md`.
+//! Adds, lists and removes request faults. Their files are the only state; see `broker/fault/README.md`.
 
 use std::io;
 use std::time::Duration;
 
+use crate::broker::fault::store::{self, StoredFault};
+use crate::broker::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
+use crate::broker::peer::PeerError;
 use crate::client::ClientConfig;
-use crate::client::peer::PeerError;
 use crate::cluster::monitor::probe;
 use crate::cluster::store::home::{LockScope, io_error_at};
 use crate::cluster::{Cluster, ClusterError, ClusterState, Environment, Home, NodeState, State};
-use crate::fault::store::{self, StoredFault};
-use crate::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
+use crate::protocol::api::k30007_load_faults::LoadFaultsRequest;
 use crate::types::BrokerId;
-use crate::wire::api::k30007_load_faults::LoadFaultsRequest;
 
 /// How long a running node may take to respond.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

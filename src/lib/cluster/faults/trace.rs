@@ -7,12 +7,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::requests::{REQUEST_TIMEOUT, node_failed};
-use crate::client::peer::{PeerConnection, PeerError};
+use crate::broker::fault::FaultSpec;
+use crate::broker::peer::{PeerConnection, PeerError};
 use crate::cluster::monitor::probe;
 use crate::cluster::{Cluster, ClusterError, ClusterState, Home, NodeState, State};
-use crate::fault::FaultSpec;
+use crate::protocol::api::k30008_trace::{TraceRequest, TraceResponse, TracedRequest};
 use crate::types::BrokerId;
-use crate::wire::api::k30008_trace::{TraceRequest, TraceResponse, TracedRequest};
 
 /// How long a node holds a poll while it has no requests. This also bounds the time that stopping
 /// takes.

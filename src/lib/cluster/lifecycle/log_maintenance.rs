@@ -7,11 +7,11 @@ use crate::client::{PartitionInfo, TopicInfo, concurrently, try_concurrently};
 use crate::cluster::monitor::probe;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::{Cluster, ClusterError, ClusterState, Home, State};
-use crate::types::{BrokerId, TopicPartition};
-use crate::wire::api::k30009_maintain_logs::{
+use crate::protocol::api::k30009_maintain_logs::{
     CHECKPOINT, COMPACT, DESCRIBE, EXPIRE, MaintainLogsRequest, MaintainLogsResponse,
     RequestPartition, ResponsePartition,
 };
+use crate::types::{BrokerId, TopicPartition};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a node is checked while its response is awaited. The work has no timeout, because it

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::provision::Provisioner;
 use super::start::{self, PreviousState, StartGuard};
 use crate::broker::StoredMetadata;
+use crate::broker::log::DataDir;
 use crate::client::Password;
 use crate::cluster::definition::environment::User;
 use crate::cluster::definition::options::MECHANISMS;
@@ -24,7 +25,6 @@ use crate::cluster::{
     Cluster, ClusterError, ClusterState, DesiredState, Environment, Home, NodeState, Options, Plan,
     Process, Service, Snapshot, StagedData, Topic, error,
 };
-use crate::log::DataDir;
 use crate::types::BrokerId;
 use crate::types::files::BOOT;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::probe::QueryConnection;
 use crate::cluster::{Cluster, ClusterState, Partitions, Status};
-use crate::wire::api::k43_elect_leaders::ElectLeadersRequest;
+use crate::protocol::api::k43_elect_leaders::ElectLeadersRequest;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout of each step of [`spread_leaders`]. The controller's periodic check handles replicas

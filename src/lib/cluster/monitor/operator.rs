@@ -6,25 +6,25 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::broker::peer::{PeerConnection, PeerError};
 use crate::client::CommittedOffset;
-use crate::client::peer::{PeerConnection, PeerError};
 use crate::cluster::NodeState;
 use crate::cluster::monitor::probe;
-use crate::types::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
-use crate::wire::api::k03_metadata::MetadataRequest;
-use crate::wire::api::k15_describe_groups::DescribeGroupsRequest;
-use crate::wire::api::k16_list_groups::ListGroupsRequest;
-use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use crate::wire::api::k66_list_transactions::ListTransactionsRequest;
-use crate::wire::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
-use crate::wire::api::k77_share_group_describe::ShareGroupDescribeRequest;
-use crate::wire::api::{
+use crate::protocol::api::k03_metadata::MetadataRequest;
+use crate::protocol::api::k15_describe_groups::DescribeGroupsRequest;
+use crate::protocol::api::k16_list_groups::ListGroupsRequest;
+use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use crate::protocol::api::k66_list_transactions::ListTransactionsRequest;
+use crate::protocol::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
+use crate::protocol::api::k77_share_group_describe::ShareGroupDescribeRequest;
+use crate::protocol::api::{
     Request, k02_list_offsets as list, k08_offset_commit as commit, k09_offset_fetch as fetch,
     k21_delete_records as delete, k90_describe_share_group_offsets as share_fetch,
     k91_alter_share_group_offsets as share_commit,
 };
-use crate::wire::consumer_protocol::decode_assignment;
-use crate::wire::error::ErrorCode;
+use crate::protocol::consumer_protocol::decode_assignment;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, Offset, PartitionIndex, TopicName, TopicPartition};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than [`REQUEST_TIMEOUT`], so that the node's own error is reported.

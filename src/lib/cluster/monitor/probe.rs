@@ -13,31 +13,31 @@ use futures_util::future::BoxFuture;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::client::peer::{
+use crate::broker::fault::LAUNCHER_CLIENT_ID;
+use crate::broker::peer::{
     self, HandshakeConfig, PeerConnection, PeerConnectionClass, PeerError, Secret,
 };
 use crate::client::{
     ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_concurrently,
 };
 use crate::cluster::{ClusterState, Home, NodeState, Topic};
-use crate::fault::LAUNCHER_CLIENT_ID;
-use crate::types::{BrokerId, Uuid};
-use crate::wire::api::Request;
-use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use crate::wire::api::k03_metadata::{
+use crate::protocol::api::Request;
+use crate::protocol::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
+use crate::protocol::api::k03_metadata::{
     MetadataRequest, MetadataResponse, RequestTopic as AskedTopic,
 };
-use crate::wire::api::k19_create_topics::{
+use crate::protocol::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
 };
-use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
-use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
-use crate::wire::api::k51_alter_user_scram_credentials::{
+use crate::protocol::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
+use crate::protocol::api::k35_describe_log_dirs::DescribeLogDirsRequest;
+use crate::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestUpsertion,
 };
-use crate::wire::codec::Records;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{BatchBuilder, BatchOptions};
+use crate::protocol::codec::Records;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{BatchBuilder, BatchOptions};
+use crate::types::{BrokerId, Uuid};
 
 /// The configs of the probe topic. The cluster's defaults might reject a record without a key or a
 /// timestamp.

@@ -13,11 +13,11 @@ use tokio::time::timeout;
 use super::probe::QueryConnection;
 use crate::client::concurrently;
 use crate::cluster::{ClusterState, NodeState, State};
-use crate::types::BrokerId;
-use crate::wire::api::k03_metadata::MetadataResponse;
-use crate::wire::api::k55_describe_quorum::{
+use crate::protocol::api::k03_metadata::MetadataResponse;
+use crate::protocol::api::k55_describe_quorum::{
     DescribeQuorumRequest, RequestPartition, RequestTopic, ResponsePartition,
 };
+use crate::types::BrokerId;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The topic name that DescribeQuorum uses for the metadata log.

@@ -23,11 +23,11 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::credentials::{ISSUER_KEY, key_pair};
-use crate::accept::AcceptLoop;
 use crate::client::{ClientError, KeyStore, Password, SecurityConfig};
 use crate::cluster::monitor::probe;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::{Cluster, ClusterError, Home, State};
+use crate::net::accept::AcceptLoop;
 use crate::os::Acceptor;
 
 pub const ISSUER: &str = "klog-local-cluster";

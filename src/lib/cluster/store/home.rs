@@ -600,7 +600,7 @@ fn is_cluster_file(name: &str) -> bool {
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
     [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION, SCHEMA_IDS].contains(&name)
         || Service::owns_file(name)
-        || crate::fault::store::owns_file(name)
+        || crate::broker::fault::store::owns_file(name)
         || node_id.is_some_and(|id| id.parse::<i32>().is_ok())
 }
 

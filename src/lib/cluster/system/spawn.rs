@@ -18,12 +18,12 @@ use nix::sys::signal::SigSet;
 
 use super::ports::BoundPort;
 use super::process::{self, Process};
+pub use crate::broker::fault::NODE_OF;
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials;
 use crate::cluster::store::home::random_secret;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, Service, VARIABLE};
 use crate::config::{self, Key};
-pub use crate::fault::NODE_OF;
 use crate::os::bridges::{ALL_PORTS, BRIDGED_PORTS};
 use crate::os::sys;
 use crate::types::CollectMap as _;

@@ -7,8 +7,8 @@ use crate::client::{Acl, AclOperation, CLUSTER_NAME, ErrorCode, Permission, Reso
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::{render, table};
-use crate::toolkit::acls::{self, ANY};
-use crate::toolkit::format::text::count_of;
+use crate::records::text::count_of;
+use crate::tools::admin::acls::{self, ANY};
 use crate::types::visible;
 
 /// The resource types that the form offers, with their flags in `klog acl add`.

@@ -11,7 +11,7 @@ use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::{render, table, topology};
-use crate::toolkit::topic_config::{
+use crate::tools::admin::topic_config::{
     DESCRIBE_TIMEOUT, is_set_by, lowers_retention, may_retain_less, policy_of, value_after,
 };
 use crate::types::BrokerId;

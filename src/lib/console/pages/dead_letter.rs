@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use crate::client::Header;
 use crate::console::payload::{Preview, Style};
-use crate::toolkit::format::record::HeaderView;
-use crate::toolkit::redrive::{ErrorHeaders, is_reserved};
+use crate::records::record::HeaderView;
+use crate::tools::copy::redrive::{ErrorHeaders, is_reserved};
 use crate::types::TopicName;
 
 /// Returns the topic that a dead letter came from, if a redrive would send it there.

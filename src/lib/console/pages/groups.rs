@@ -12,12 +12,12 @@ use crate::console::history::Series;
 use crate::console::request::{PageRequest, encode};
 use crate::console::scan::query::in_utc;
 use crate::console::{chart, render, table, topology};
-use crate::toolkit::Reporter;
-use crate::toolkit::format::text::count_of;
-use crate::toolkit::format::time::now_ms;
-use crate::toolkit::groups::{self, GroupState, TopicReader};
-use crate::toolkit::lag::LagSnapshot;
-use crate::toolkit::reset::{ResetPlan, ResetTarget};
+use crate::records::text::count_of;
+use crate::records::time::now_ms;
+use crate::tools::Reporter;
+use crate::tools::admin::groups::{self, GroupState, TopicReader};
+use crate::tools::admin::lag::LagSnapshot;
+use crate::tools::admin::reset::{ResetPlan, ResetTarget};
 use crate::types::{Offset, TopicPartition, visible};
 
 /// The stylesheet shows one of these charts, whose labels would be too small if it scaled the

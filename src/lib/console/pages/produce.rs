@@ -16,10 +16,10 @@ use crate::console::render;
 use crate::console::request::PageRequest;
 use crate::console::scan::decode::Decoder;
 use crate::console::scan::formats::Formats;
+use crate::records::record::RecordView;
 use crate::registry::serdes::{RecordPart, Serializer};
 use crate::schema::Scalars;
-use crate::toolkit::format::record::RecordView;
-use crate::toolkit::redrive::is_error_header;
+use crate::tools::copy::redrive::is_error_header;
 use crate::types::PartitionIndex;
 
 type Nullable = Option<Vec<u8>>;

@@ -17,11 +17,11 @@ use crate::console::request::PageRequest;
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
 use crate::console::scan::query::{RecordQuery, SELECTION, format_cursor, parse_cursor};
 use crate::console::scan::{self, Output, Scanner};
-use crate::toolkit::backward_search::{Order, Page};
-use crate::toolkit::format::csv_output::CsvWriter;
-use crate::toolkit::format::jsonl;
-use crate::toolkit::format::record::RecordView;
-use crate::toolkit::range_reader::Ranges;
+use crate::records::csv_output::CsvWriter;
+use crate::records::jsonl;
+use crate::records::record::RecordView;
+use crate::tools::read::backward_search::{Order, Page};
+use crate::tools::read::range_reader::Ranges;
 
 const PAGE_LEN: usize = 50;
 /// A search stops at the first complete round of windows after this time, and offers to continue.

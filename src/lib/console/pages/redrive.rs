@@ -17,12 +17,12 @@ use crate::console::render;
 use crate::console::request::PageRequest;
 use crate::console::scan::query::RecordQuery;
 use crate::console::scan::{self, Output, Scanner};
-use crate::toolkit::copy::CLIENT_PROPERTIES;
-use crate::toolkit::format::record::RecordView;
-use crate::toolkit::format::text::count_of;
-use crate::toolkit::format::time::now_ms;
-use crate::toolkit::redrive::{Redrive, RedriveParams};
-use crate::toolkit::{Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::records::record::RecordView;
+use crate::records::text::count_of;
+use crate::records::time::now_ms;
+use crate::tools::copy::CLIENT_PROPERTIES;
+use crate::tools::copy::redrive::{Redrive, RedriveParams};
+use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName};
 
 /// Limits the selection of records. Sending them has no limit, and continues if the tab closes.

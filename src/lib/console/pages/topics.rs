@@ -11,10 +11,10 @@ use crate::console::request::PageRequest;
 use crate::console::scan::query::{format_cursor, parse_cursor};
 use crate::console::topology::{self, Health};
 use crate::console::{Console, render, table};
-use crate::toolkit::format::text::count_of;
-use crate::toolkit::offsets::{self, Watermarks};
-use crate::toolkit::topic_config::policy_of;
-use crate::toolkit::{retention, state_topics};
+use crate::records::text::count_of;
+use crate::tools::admin::topic_config::policy_of;
+use crate::tools::admin::{retention, state_topics};
+use crate::tools::offsets::{self, Watermarks};
 use crate::types::{Offset, TopicName, TopicPartition};
 
 pub async fn list(request: &PageRequest) -> Result<Response> {

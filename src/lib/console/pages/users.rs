@@ -7,8 +7,8 @@ use crate::client::Mechanism;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::request::PageRequest;
 use crate::console::{render, table};
-use crate::toolkit::acls::USER_PREFIX;
-use crate::toolkit::users;
+use crate::tools::admin::acls::USER_PREFIX;
+use crate::tools::admin::users;
 use crate::types::visible;
 
 pub async fn list(request: &PageRequest) -> Result<Response> {

@@ -3,11 +3,11 @@
 use super::formats::Formats;
 use crate::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::console::Console;
+use crate::records::internal::DecodedRecord;
+use crate::records::jsonl::Embed;
+use crate::records::record::{HeaderView, RecordView};
 use crate::registry::RegistryClient;
 use crate::registry::serdes::{Decoded, Deserializer, RecordPart, SerdeError};
-use crate::toolkit::format::internal::DecodedRecord;
-use crate::toolkit::format::jsonl::Embed;
-use crate::toolkit::format::record::{HeaderView, RecordView};
 
 pub struct Decoder {
     is_internal: bool,

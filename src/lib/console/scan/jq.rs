@@ -17,7 +17,7 @@ use tokio::process::{Child, Command};
 
 use crate::console::error::{PageError, Result};
 use crate::os::sys;
-use crate::toolkit::format::jq::JqFilter;
+use crate::records::jq::JqFilter;
 
 /// The `argv[0]` with which `klog console` must call [`run_jq_worker`].
 pub const JQ_WORKER_NAME: &str = "klog-jq-worker";

@@ -25,14 +25,14 @@ use super::error::{PageError, Result, Warnings};
 use crate::client::{
     Client, ClientConfig, ClientError, Consumer, Fetched, OffsetReset, TimestampType,
 };
-use crate::toolkit::backward_search::{Page, Timestamps};
-use crate::toolkit::format::filter::RecordFilter;
-use crate::toolkit::format::jsonl::{self, Embed};
-use crate::toolkit::format::offset_expr::OffsetExpr;
-use crate::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
-use crate::toolkit::offsets::{self, Watermarks};
-use crate::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
-use crate::toolkit::time_range::TimeFilter;
+use crate::records::filter::RecordFilter;
+use crate::records::jsonl::{self, Embed};
+use crate::records::offset_expr::OffsetExpr;
+use crate::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use crate::tools::offsets::{self, Watermarks};
+use crate::tools::read::backward_search::{Page, Timestamps};
+use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::tools::read::time_range::TimeFilter;
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 use decode::{Decoder, OwnedRecord};
 use jq::{JqOutcome, JqWorker};

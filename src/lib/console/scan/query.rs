@@ -9,12 +9,12 @@ use crate::client::{Client, ClientError};
 use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::request::PageRequest;
-use crate::toolkit::backward_search::Order;
-use crate::toolkit::format::offset_expr::{OffsetExpr, OffsetRange, parse_offset};
-use crate::toolkit::format::time::now_ms;
-use crate::toolkit::offsets::{self, Watermarks};
-use crate::toolkit::range_reader::Ranges;
-use crate::toolkit::time_range::{self, TimeFilter};
+use crate::records::offset_expr::{OffsetExpr, OffsetRange, parse_offset};
+use crate::records::time::now_ms;
+use crate::tools::offsets::{self, Watermarks};
+use crate::tools::read::backward_search::Order;
+use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::time_range::{self, TimeFilter};
 use crate::types::{CollectMap as _, TopicName};
 
 /// The parameters that select records, without the cursor.

@@ -38,7 +38,7 @@ use self::store::Store;
 use crate::client::{
     Acks, Client, ClientConfig, ClientError, ErrorCode, Isolation, NewTopic, OffsetReset, Password,
 };
-use crate::http::ServerTls;
+use crate::net::http_server::ServerTls;
 use crate::os::Acceptor;
 use crate::types::{CollectMap as _, Offset, TopicName, backoff};
 
@@ -163,7 +163,7 @@ impl RegistryServer {
     pub fn serve(self, listener: Acceptor, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
         let is_loopback = listener.address().ip().is_loopback();
         Box::pin(async move {
-            crate::http::serve(
+            crate::net::http_server::serve(
                 listener,
                 self.tls,
                 routes::router(self.store, self.policy, is_loopback),

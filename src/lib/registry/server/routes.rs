@@ -235,7 +235,7 @@ impl Api {
                  registry",
             ));
         }
-        if self.is_loopback && is_browser && !crate::http::is_local_host(headers) {
+        if self.is_loopback && is_browser && !crate::net::http_server::is_local_host(headers) {
             return Err(Code::Forbidden
                 .with("a browser must address this registry as localhost or by IP address"));
         }

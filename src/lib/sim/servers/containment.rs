@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::broker::Node;
-use crate::controller::{Broker, ClusterImage};
+use crate::broker::controller::{Broker, ClusterImage};
 use crate::host::simulated::Machine;
 use crate::sim::report::Invariant;
 use crate::types::limits::DISK_STALL_MIN;

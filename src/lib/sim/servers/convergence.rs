@@ -6,12 +6,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::broker::Partition;
-use crate::controller::ClusterImage;
+use crate::broker::controller::ClusterImage;
+use crate::broker::inspect;
 use crate::host::simulated::Machine;
-use crate::inspect;
+use crate::protocol::records::{BatchView, split_batches};
 use crate::sim::report::Invariant;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
-use crate::wire::records::{BatchView, split_batches};
 
 use super::nodes::data_dir;
 use super::plan::machine_of;

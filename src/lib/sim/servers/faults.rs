@@ -10,8 +10,8 @@ use std::time::Duration;
 use futures_util::future::join;
 use tokio::time::Instant;
 
+use crate::broker::fault::{FaultSpec, store};
 use crate::client::GROUPS_TOPIC;
-use crate::fault::{FaultSpec, store};
 use crate::host::JoinSet;
 use crate::host::simulated::{Machine, MachineState, network};
 use crate::types::BrokerId;

@@ -10,11 +10,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
+use crate::broker::log::DataDir;
+use crate::broker::peer::Secret;
 use crate::broker::{ClusterConfig, Node, Server, ServerConfig};
-use crate::client::peer::Secret;
 use crate::host::simulated::Machine;
 use crate::host::simulated::probes::Branch;
-use crate::log::DataDir;
 use crate::os::remove_tree;
 use crate::sim::report::Invariant;
 use crate::types::files::QUORUM;

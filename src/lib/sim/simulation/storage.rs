@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::{PARTITIONS, SimEvent, Simulation, id};
-use crate::controller::{BrokerRef, Command};
-use crate::log::tests::harm::{files_in, harm};
-use crate::log::tests::repair::scrub;
-use crate::log::{Log, PeerRead, ReadError, ReadFrom, RepairSource};
+use crate::broker::controller::{BrokerRef, Command};
+use crate::broker::log::tests::harm::{files_in, harm};
+use crate::broker::log::tests::repair::scrub;
+use crate::broker::log::{Log, PeerRead, ReadError, ReadFrom, RepairSource};
 use crate::sim::node::Message;
 use crate::sim::partition::SimPartition;
 use crate::sim::report::Invariant;

@@ -1,6 +1,6 @@
 //! An inter-broker connection through a slow proxy. The simulation has the silent connections.
 
-use klog::client::peer::PeerConnectionClass;
+use klog::broker::peer::PeerConnectionClass;
 
 use super::relay::{Mode, Relay};
 use crate::support::assignment::create;

@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
+use klog::protocol::api::k21_delete_records as k21;
+use klog::protocol::error::ErrorCode;
+use klog::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::Offset;
-use klog::wire::api::k21_delete_records as k21;
-use klog::wire::error::ErrorCode;
-use klog::wire::records::{BatchBuilder, BatchOptions};
 
 use super::{TOPIC, create, leader, partition, produce, wait_for_isr};
 use crate::support::in_process::InProcessCluster;

@@ -2,11 +2,11 @@
 //! reports them.
 
 use klog::cluster::FaultSpec;
+use klog::protocol::api::{self, ApiKey, Request};
+use klog::protocol::codec::{Reader, Wire, Writer};
+use klog::protocol::error::ErrorCode;
+use klog::protocol::header::RequestHeader;
 use klog::types::Uuid;
-use klog::wire::api::{self, ApiKey, Request};
-use klog::wire::codec::{Reader, Wire, Writer};
-use klog::wire::error::ErrorCode;
-use klog::wire::header::RequestHeader;
 
 use super::{Fixture, add};
 use crate::support::raw::RawConnection;

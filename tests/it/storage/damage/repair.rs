@@ -1,7 +1,7 @@
 //! Damage to one replica's files is detected and repaired from the others, without an operator and
 //! without losing a record.
 
-#[path = "../../../../src/lib/log/tests/harm.rs"]
+#[path = "../../../../src/lib/broker/log/tests/harm.rs"]
 mod harm;
 
 use std::fs;
@@ -139,11 +139,13 @@ fn recovers(cluster: &LocalCluster, outputs: &Outputs, path: &Path, what: &str) 
 fn last_records(cluster: &LocalCluster, node: i32, partition: &str) -> Option<LastRecords> {
     use std::ops::ControlFlow::Continue;
     let mut last = std::collections::BTreeMap::new();
-    for segment in
-        &klog::inspect::partitions(&cluster.data(node).join(partition)).ok()?.first()?.segments
+    for segment in &klog::broker::inspect::partitions(&cluster.data(node).join(partition))
+        .ok()?
+        .first()?
+        .segments
     {
-        let scanned = klog::inspect::scan(&segment.path, |piece| {
-            if let klog::inspect::Piece::Batch(batch) = piece {
+        let scanned = klog::broker::inspect::scan(&segment.path, |piece| {
+            if let klog::broker::inspect::Piece::Batch(batch) = piece {
                 let read = batch.records(|offset, _, record| {
                     last.insert(
                         record.key.unwrap().to_vec(),

@@ -14,7 +14,7 @@ use klog::client::{
     ClientError, Consumer, DeliveryReport, Event, NewRecord, NewTopic, Position, Producer,
     PushError, TopicWriter,
 };
-use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
+use klog::tools::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition, limits};
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klog::console::browse::{Payload, Record, Search};
-use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::records::offset_expr::OffsetExpr;
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Style;

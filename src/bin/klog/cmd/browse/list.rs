@@ -9,7 +9,7 @@ use std::time::Duration;
 use klog::console::browse::{
     Batch, Browser, Cursor, ReadEnd, ReadError, Reader, Record, Request, Selection,
 };
-use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::records::offset_expr::OffsetExpr;
 use klog::types::backoff;
 
 use crate::cmd::screen::table::Scroll;

@@ -4,7 +4,7 @@ use crossterm::event::KeyCode;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klog::console::browse::{Browser, Extent, Search, Selection};
-use klog::toolkit::format::offset_expr::OffsetExpr;
+use klog::records::offset_expr::OffsetExpr;
 use klog::types::TopicName;
 
 use super::detail::Detail;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use anyhow::Context as _;
+use klog::broker::inspect;
 use klog::cluster::Cluster;
-use klog::inspect;
 use klog::types::{BrokerId, Offset, TopicPartition, visible};
 use serde::Serialize;
 use serde_json::json;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klog::client::{ClientError, ErrorCode, TRANSACTIONS_TOPIC, Topics};
-use klog::toolkit::reset::TopicSelection;
+use klog::tools::admin::reset::TopicSelection;
 use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use klog::cluster::{Cluster, KeepTopicsOutcome, OpenClients, ShutdownSignals, StagedData};
-use klog::toolkit::retention;
+use klog::tools::admin::retention;
 use serde::Serialize;
 use serde_json::json;
 

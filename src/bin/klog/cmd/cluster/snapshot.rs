@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klog::cluster::{Cluster, Home, Snapshot, check_snapshot_name};
-use klog::toolkit::format::time::format_time;
+use klog::records::time::format_time;
 use serde::Serialize;
 use serde_json::json;
 

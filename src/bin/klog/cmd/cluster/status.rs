@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use klog::broker::inspect::awaiting_repair;
 use klog::cluster::{
     Cluster, ClusterState, Home, NodeStatus, Partitions, Role, ServiceStatus, State, Status,
 };
-use klog::inspect::awaiting_repair;
 use serde::Serialize;
 use serde_json::json;
 

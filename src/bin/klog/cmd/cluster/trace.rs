@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use klog::cluster::{FaultSpec, RequestTrace, TraceEvent, TracedRequest};
-use klog::toolkit::format::time::format_time;
+use klog::records::time::format_time;
 use klog::types::{BrokerId, visible};
 use serde::Serialize;
 use serde_json::json;

@@ -10,7 +10,7 @@ use klog::cluster::{
     PortChoice, Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
 };
 use klog::config::{self, ConfigError};
-use klog::toolkit::topic_config::lower_defaults;
+use klog::tools::admin::topic_config::lower_defaults;
 use serde::Serialize;
 use serde_json::json;
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use klog::toolkit::format::escape::unescape;
+use klog::records::escape::unescape;
 
 use super::bad_records::OnError;
 use crate::args::{self, Partitions};

@@ -3,12 +3,12 @@
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
+use klog::records::jsonl::Embed;
+use klog::records::record::{HeaderView, RecordView};
 use klog::registry::RegistryClient;
 use klog::registry::serdes::{Decoding, Deserializer, FileSelector, RecordPart, SerdeError};
 use klog::schema::{AnomalyKind, SchemaType};
-use klog::toolkit::format::jsonl::Embed;
-use klog::toolkit::format::record::{HeaderView, RecordView};
-use klog::toolkit::redrive::binary_number;
+use klog::tools::copy::redrive::binary_number;
 
 use super::args::{ConsumeArgs, OutputType, ValueType};
 use super::bad_records::{OnError, Problem, ProblemKind};

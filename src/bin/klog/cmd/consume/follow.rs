@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use klog::client::{ClientError, Cluster, OffsetSpec, Position};
-use klog::toolkit::offsets::BEST_EFFORT_TIMEOUT;
+use klog::tools::offsets::BEST_EFFORT_TIMEOUT;
 use klog::types::{BrokerId, CollectMap as _, Offset, TopicPartition};
 
 use super::plan::Plan;

@@ -5,14 +5,14 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use klog::client::ClientError;
-use klog::toolkit::format::filter::RecordFilter;
-use klog::toolkit::format::jq::JqFilter;
-use klog::toolkit::format::jsonl::Embed;
-use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange, parse_range};
-use klog::toolkit::format::output::OutputFormat;
-use klog::toolkit::format::terminal::Rendering;
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::time_range::TimeFilter;
+use klog::records::filter::RecordFilter;
+use klog::records::jq::JqFilter;
+use klog::records::jsonl::Embed;
+use klog::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
+use klog::records::output::OutputFormat;
+use klog::records::terminal::Rendering;
+use klog::records::time::now_ms;
+use klog::tools::read::time_range::TimeFilter;
 use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};

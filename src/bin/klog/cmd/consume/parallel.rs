@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch, StoredBatch};
-use klog::toolkit::format::record::{HeaderView, RecordView};
+use klog::records::record::{HeaderView, RecordView};
 use klog::types::Offset;
 
 use super::printer::Printer;

@@ -12,9 +12,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klog::client::{ClientError, Cluster, Fetched, Isolation, Position};
-use klog::toolkit::format::offset_expr::OffsetExpr;
-use klog::toolkit::offsets::{self, Watermarks};
-use klog::toolkit::time_range;
+use klog::records::offset_expr::OffsetExpr;
+use klog::tools::offsets::{self, Watermarks};
+use klog::tools::read::time_range;
 use klog::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::backlog::Backlog;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use klog::toolkit::format::csv_output::CsvWriter;
-use klog::toolkit::format::internal::DecodedRecord;
-use klog::toolkit::format::jq::JqFilter;
-use klog::toolkit::format::jsonl::{self, Embed};
-use klog::toolkit::format::offset_expr::OffsetExpr;
-use klog::toolkit::format::record::{HeaderView, RecordView};
-use klog::toolkit::format::terminal::Rendering;
-use klog::toolkit::time_range::TimeFilter;
+use klog::records::csv_output::CsvWriter;
+use klog::records::internal::DecodedRecord;
+use klog::records::jq::JqFilter;
+use klog::records::jsonl::{self, Embed};
+use klog::records::offset_expr::OffsetExpr;
+use klog::records::record::{HeaderView, RecordView};
+use klog::records::terminal::Rendering;
+use klog::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
 use super::bad_records::{OnError, Problem, ProblemKind, jq_failure};

@@ -1,9 +1,9 @@
 //! Resolves the flags to the topics and partitions to consume, and to the position to start at.
 
 use klog::client::{OffsetReset, Topics, try_concurrently};
-use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::offsets;
+use klog::records::offset_expr::{OffsetExpr, OffsetRange};
+use klog::records::time::now_ms;
+use klog::tools::offsets;
 use klog::types::{TopicName, TopicPartition};
 
 use super::options::Options;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use klog::client::{Cluster, Fetched, Isolation};
-use klog::toolkit::backward_search::Tail;
-use klog::toolkit::offsets::Watermarks;
-use klog::toolkit::range_reader::{RangeEvent, RangeReader, Ranges};
+use klog::tools::offsets::Watermarks;
+use klog::tools::read::backward_search::Tail;
+use klog::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
 use klog::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
 use super::options::Options;

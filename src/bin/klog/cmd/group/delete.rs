@@ -1,7 +1,7 @@
 //! `klog group delete`.
 
 use klog::client::{ClientError, ErrorCode, concurrently, try_concurrently};
-use klog::toolkit::groups::{DEAD, fetch_offsets};
+use klog::tools::admin::groups::{DEAD, fetch_offsets};
 use serde::Serialize;
 
 use super::{GroupSelector, unknown};

@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use klog::client::{GroupKind, GroupMember, Topics};
-use klog::toolkit::groups::{GroupState, PartitionLag, fetch_lags};
-use klog::toolkit::lag::LagSnapshot;
+use klog::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
+use klog::tools::admin::lag::LagSnapshot;
 
 use serde::Serialize;
 

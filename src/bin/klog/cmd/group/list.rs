@@ -1,8 +1,8 @@
 //! `klog group list`.
 
 use klog::client::{GroupInfo, GroupKind};
-use klog::toolkit::groups::fetch_lags;
-use klog::toolkit::lag::TotalLag;
+use klog::tools::admin::groups::fetch_lags;
+use klog::tools::admin::lag::TotalLag;
 use serde::Serialize;
 
 use super::{GroupSelector, explain_marker_lag};

@@ -13,9 +13,9 @@ mod wait;
 use std::io::{self, IsTerminal as _};
 
 use klog::client::ErrorCode;
-use klog::toolkit::groups::{self, GroupState};
-use klog::toolkit::lag::LagSnapshot;
-use klog::toolkit::marker_lag;
+use klog::tools::admin::groups::{self, GroupState};
+use klog::tools::admin::lag::LagSnapshot;
+use klog::tools::admin::marker_lag;
 use klog::types::TopicPartition;
 use regex::Regex;
 use serde::Serialize;

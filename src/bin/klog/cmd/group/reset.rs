@@ -1,9 +1,9 @@
 //! `klog group reset`.
 
 use anyhow::Context as _;
-use klog::toolkit::format::offsets_csv;
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::reset::{ResetPlan, ResetTarget, TopicSelection};
+use klog::records::offsets_csv;
+use klog::records::time::now_ms;
+use klog::tools::admin::reset::{ResetPlan, ResetTarget, TopicSelection};
 use klog::types::{Offset, TopicPartition};
 use serde::Serialize;
 

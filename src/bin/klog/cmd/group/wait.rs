@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use klog::client::{Client, ClientError};
 use klog::cluster::PositionCheck;
-use klog::toolkit::groups::GroupState;
-use klog::toolkit::wait::{GroupWait, Shortfall, matched_topics, missing_members, poll};
+use klog::tools::admin::groups::GroupState;
+use klog::tools::admin::wait::{GroupWait, Shortfall, matched_topics, missing_members, poll};
 use klog::types::{TopicName, TopicPartition};
 use serde::Serialize;
 

@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::path::PathBuf;
 
-use klog::toolkit::format::escape::unescape;
-use klog::toolkit::format::input::{DateOrder, DecimalMark};
-use klog::toolkit::format::time::{invalid_time_message, now_ms, parse_time};
+use klog::records::escape::unescape;
+use klog::records::input::{DateOrder, DecimalMark};
+use klog::records::time::{invalid_time_message, now_ms, parse_time};
 use klog::types::WallMs;
 
 use crate::args::{self, InvalidValue};

@@ -2,9 +2,9 @@
 
 use anyhow::Context as _;
 use klog::client::{Header, NewRecord};
+use klog::records::input::Framing;
 use klog::registry::serdes::{FileSelector, Primitive, RecordPart, SerdeError, Serializer};
 use klog::schema::{Scalars, Schema};
-use klog::toolkit::format::input::Framing;
 
 use super::options::Options;
 use crate::context::Context;

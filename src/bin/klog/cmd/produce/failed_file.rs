@@ -8,7 +8,7 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use klog::toolkit::format::input::Framing;
+use klog::records::input::Framing;
 use nix::libc::PIPE_BUF;
 
 use super::options::Input;

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use anyhow::Context as _;
-use klog::toolkit::format::input::{
-    Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser,
-};
+use klog::records::input::{Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser};
 
 use super::failed_file::{InputProgress, without_leading_line_breaks};
 use super::options::{Input, Options};

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use klog::client::{AlterConfig, AlterOp, ConfigResource, NewRecord, TopicWriter};
-use klog::toolkit::expiry::ExpiryCheck;
-use klog::toolkit::retention::RETENTION_MS;
-use klog::toolkit::topic_config::policy_of;
-use klog::toolkit::{ToolError, ToolErrorKind};
+use klog::tools::admin::expiry::ExpiryCheck;
+use klog::tools::admin::retention::RETENTION_MS;
+use klog::tools::admin::topic_config::policy_of;
+use klog::tools::{ToolError, ToolErrorKind};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::options::{OnExpired, Options};

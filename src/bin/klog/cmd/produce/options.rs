@@ -6,10 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use klog::client::ClientError;
-use klog::toolkit::format::input::{
-    CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat,
-};
-use klog::toolkit::format::output::OutputFormat;
+use klog::records::input::{CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat};
+use klog::records::output::OutputFormat;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::command::{CreateSpec, HeaderArg, InputType, ProduceArgs};

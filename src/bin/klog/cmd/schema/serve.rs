@@ -12,7 +12,7 @@ use klog::registry::{
     Authorization, RegistryServer, RegistryServerConfig, RegistryStartError, ServerTls,
     compatibility_level,
 };
-use klog::toolkit::listeners::parse_listen_address;
+use klog::tools::admin::listeners::parse_listen_address;
 use klog::types::TopicName;
 use serde::Serialize;
 use tokio::runtime::Builder;

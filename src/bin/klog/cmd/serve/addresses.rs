@@ -5,7 +5,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use klog::broker::ServerConfig;
 use klog::config::{Settings, items_of};
-use klog::toolkit::listeners::{parse_advertised_address, parse_listen_address, wildcard_host};
+use klog::tools::admin::listeners::{
+    parse_advertised_address, parse_listen_address, wildcard_host,
+};
 use klog::types::{HostPort, join_host_port, split_host_port};
 
 use super::flags::{CLIENT_PORT, ClusterFlags};

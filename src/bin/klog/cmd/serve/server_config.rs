@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+use klog::broker::peer::Secret;
 use klog::broker::{ClusterConfig, FirstUser, ListenerConfig, ServerConfig};
 use klog::client::Password;
-use klog::client::peer::Secret;
 use klog::config;
-use klog::toolkit::listeners::{
+use klog::tools::admin::listeners::{
     Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
     parse_listen_address, parse_voters, with_default_host,
 };
@@ -330,7 +330,7 @@ fn set_config(
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
-    use klog::toolkit::listeners::wildcard_host;
+    use klog::tools::admin::listeners::wildcard_host;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use klog::cluster::{NodeStatus, Partitions, Role};
 use klog::console::sampler::{GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample};
-use klog::toolkit::lag::TotalLag;
+use klog::tools::admin::lag::TotalLag;
 use klog::types::{BrokerId, Offset, OrderBy as _, TopicPartition};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Draws the live view of `klog top`.
 
-use klog::toolkit::lag::TotalLag;
+use klog::tools::admin::lag::TotalLag;
 use klog::types::visible;
 use ratatui::Frame;
 use ratatui::layout::Rect;

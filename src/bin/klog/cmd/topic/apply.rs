@@ -11,9 +11,9 @@ use klog::client::{
 };
 use klog::cluster::{Topic, declared_topics};
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::reassignment::{self, ReplicaChange};
-use klog::toolkit::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
-use klog::toolkit::{retention, state_topics};
+use klog::tools::admin::reassignment::{self, ReplicaChange};
+use klog::tools::admin::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
+use klog::tools::admin::{retention, state_topics};
 use klog::types::{BrokerId, TopicName, TopicNameError};
 use serde::Serialize;
 

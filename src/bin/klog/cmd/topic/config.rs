@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use klog::client::{AlterConfig, AlterOp, ClientError, ConfigEntry, ConfigResource, ConfigSource};
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::retention::LossCheck;
-use klog::toolkit::state_topics;
-use klog::toolkit::topic_config::{
+use klog::tools::admin::retention::LossCheck;
+use klog::tools::admin::state_topics;
+use klog::tools::admin::topic_config::{
     affects_retention, effective, effective_after, value_after, values_equal,
 };
 use klog::types::TopicName;

@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, ErrorCode, NewTopic, Partitioner, TopicInfo};
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::copy::resume::{CopyParams, CopyPlan, ResumeError};
-use klog::toolkit::copy::{
+use klog::tools::admin::retention::LossCheck;
+use klog::tools::admin::topic_config::{effective, overrides};
+use klog::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
+use klog::tools::copy::{
     CLIENT_PROPERTIES, Copier, CopyOutcome, check_schema_conflicts, require_acks, target,
     target_deleted,
 };
-use klog::toolkit::retention::LossCheck;
-use klog::toolkit::topic_config::{effective, overrides};
-use klog::toolkit::{ToolError, ToolErrorKind, offsets};
+use klog::tools::{ToolError, ToolErrorKind, offsets};
 use klog::types::TopicName;
 use serde_json::json;
 

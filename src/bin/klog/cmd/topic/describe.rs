@@ -6,7 +6,7 @@ use klog::client::{
     ClientError, ConfigEntry, ConfigResource, ConfigSource, Isolation, ListedOffset, OffsetSpec,
     PartitionInfo, TopicInfo,
 };
-use klog::toolkit::groups::{self, TopicReader};
+use klog::tools::admin::groups::{self, TopicReader};
 use klog::types::{BrokerId, CollectMap as _, TopicPartition};
 use serde::Serialize;
 

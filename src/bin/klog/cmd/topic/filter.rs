@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use klog::toolkit::format::filter::{Predicate, RecordFilter};
-use klog::toolkit::format::jq::{JqFilter, JqResult};
-use klog::toolkit::format::jsonl::Embed;
-use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange, parse_range};
-use klog::toolkit::format::record::RecordView;
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::time_range::TimeFilter;
-use klog::toolkit::{ToolError, ToolErrorKind};
+use klog::records::filter::{Predicate, RecordFilter};
+use klog::records::jq::{JqFilter, JqResult};
+use klog::records::jsonl::Embed;
+use klog::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
+use klog::records::record::RecordView;
+use klog::records::time::now_ms;
+use klog::tools::read::time_range::TimeFilter;
+use klog::tools::{ToolError, ToolErrorKind};
 use serde_json::json;
 use siphasher::sip::SipHasher;
 

@@ -3,7 +3,7 @@
 
 use klog::client::ClientError;
 use klog::cluster::{ClusterError, LogAction, MaintainedReplica, maintain_logs};
-use klog::toolkit::topic_config::policy_of;
+use klog::tools::admin::topic_config::policy_of;
 use klog::types::TopicName;
 use serde::Serialize;
 

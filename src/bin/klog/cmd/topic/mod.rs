@@ -21,9 +21,9 @@ pub mod wait;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use klog::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::state_topics;
+use klog::records::offset_expr::{OffsetExpr, parse_offset};
+use klog::records::time::now_ms;
+use klog::tools::admin::state_topics;
 use klog::types::TopicName;
 
 pub use self::reassignments::Reassignments;

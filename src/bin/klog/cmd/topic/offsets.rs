@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec, concurrently};
-use klog::toolkit::format::offset_expr::OffsetExpr;
-use klog::toolkit::format::time::format_time;
-use klog::toolkit::offsets::{self, Watermarks};
+use klog::records::offset_expr::OffsetExpr;
+use klog::records::time::format_time;
+use klog::tools::offsets::{self, Watermarks};
 use klog::types::{CollectMap as _, LeaderEpoch, TopicPartition};
 use serde::{Serialize, Serializer};
 

@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use klog::client::{Acks, ClientError};
-use klog::toolkit::format::text::list_of;
-use klog::toolkit::log_end;
-use klog::toolkit::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
+use klog::records::text::list_of;
+use klog::tools::copy::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
+use klog::tools::log_end;
 use klog::types::TopicName;
 use serde::Serialize;
 use serde_json::Value;

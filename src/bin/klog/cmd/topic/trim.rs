@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use klog::client::ClientError;
-use klog::toolkit::format::offset_expr::OffsetExpr;
-use klog::toolkit::format::time::now_ms;
-use klog::toolkit::offsets::Watermarks;
-use klog::toolkit::state_topics;
-use klog::toolkit::topic_config::policy_of;
+use klog::records::offset_expr::OffsetExpr;
+use klog::records::time::now_ms;
+use klog::tools::admin::state_topics;
+use klog::tools::admin::topic_config::policy_of;
+use klog::tools::offsets::Watermarks;
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde::Serialize;
 

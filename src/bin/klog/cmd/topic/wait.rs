@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use klog::client::{ClientError, Isolation};
 use klog::cluster::LAUNCHER_CLIENT_ID;
-use klog::toolkit::wait::{Shortfall, TopicWait};
+use klog::tools::admin::wait::{Shortfall, TopicWait};
 use klog::types::TopicName;
 use serde::Serialize;
 

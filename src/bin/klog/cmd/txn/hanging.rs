@@ -8,7 +8,7 @@ use klog::client::{
     ActiveProducer, ClientError, ErrorCode, PatternType, ResourceKind, TransactionFilter,
     TransactionInfo,
 };
-use klog::toolkit::format::time::now_ms;
+use klog::records::time::now_ms;
 use klog::types::{ProducerId, TopicPartition};
 
 use super::producers::{ProducerRow, finish, select_partitions};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use klog::toolkit::properties;
+use klog::config::properties;
 
 use super::service::Service;
 use super::yaml;

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use klog::broker::{ListenerConfig, ServerConfig};
+use klog::config::properties::providers::PROVIDERS;
+use klog::config::properties::{self, Property};
 use klog::config::{self, Key, Settings, start_key};
-use klog::toolkit::properties::providers::PROVIDERS;
-use klog::toolkit::properties::{self, Property};
 
 use super::environment::{Environment, Variable};
 use super::ignored::Ignored;

@@ -6,8 +6,8 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klog::config::properties;
 use klog::config::{Settings, items, start_key, text};
-use klog::toolkit::properties;
 use klog::types::{CollectMap as _, OrderBy as _};
 
 use super::bitnami;

@@ -1,9 +1,9 @@
 //! Applies the lines of a `server.properties`, or the variables that an image turns into such
 //! lines.
 
+use klog::config::properties::Property;
+use klog::config::properties::providers::{PROVIDERS, Providers};
 use klog::config::{self, JAAS, start_key};
-use klog::toolkit::properties::Property;
-use klog::toolkit::properties::providers::{PROVIDERS, Providers};
 
 use super::environment::Variable;
 use super::foreign_keys;

@@ -19,16 +19,16 @@ use tokio::time::Instant;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::context::Context;
 use crate::broker::api::reply::{Close, Reply, Responder};
+use crate::broker::peer::PeerConnectionClass;
 use crate::broker::state::metadata::random_id;
-use crate::client::peer::PeerConnectionClass;
 use crate::host;
-use crate::types::{BrokerId, Uuid, backoff};
-use crate::wire::api::k30002_forward::{
+use crate::protocol::api::k30002_forward::{
     CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER, RESPONDED,
 };
-use crate::wire::api::{self, ApiKey, Request as _};
-use crate::wire::codec::Wire as _;
-use crate::wire::header::decode_response;
+use crate::protocol::api::{self, ApiKey, Request as _};
+use crate::protocol::codec::Wire as _;
+use crate::protocol::header::decode_response;
+use crate::types::{BrokerId, Uuid, backoff};
 
 /// How long a request looks for a controller before it fails.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(15);

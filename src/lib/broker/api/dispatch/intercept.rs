@@ -1,5 +1,5 @@
 //! Applies the request faults of a local cluster to one request, and reports the request to traces.
-//! See `fault/README.md`.
+//! See `broker/fault/README.md`.
 
 mod waiting;
 
@@ -7,26 +7,26 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::late_faults::LateFaults;
 use crate::broker::api::reply::{Close, Reply, Responder, Resume};
-use crate::broker::state::fetch_sessions::TopicRef;
-use crate::broker::state::interceptor::{Rules, Trace};
-use crate::fault::store::StoredFault;
-use crate::fault::{
+use crate::broker::coordinator::share::SessionKey;
+use crate::broker::fault::store::StoredFault;
+use crate::broker::fault::{
     Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, Target, Walk, layout_of,
 };
+use crate::broker::state::fetch_sessions::TopicRef;
+use crate::broker::state::interceptor::{Rules, Trace};
 use crate::host::Instant;
-use crate::share::SessionKey;
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k30008_trace::TracedRequest;
+use crate::protocol::codec::{Reader, Wire as _};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::Uuid;
-use crate::wire::api::ApiKey;
-use crate::wire::api::k30008_trace::TracedRequest;
-use crate::wire::codec::{Reader, Wire as _};
-use crate::wire::error::ErrorCode;
 
 use super::{forward, is_supported, serve};
 

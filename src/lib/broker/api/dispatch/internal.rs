@@ -9,18 +9,18 @@ use crate::broker::api::context::Context;
 use crate::broker::api::handlers::k30009_maintain_logs;
 use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::drivers::quorum::{DriverCommand, handle_control};
+use crate::broker::fault::FaultSpec;
+use crate::broker::quorum::Message;
 use crate::broker::state::peers::{ConnectionNumber, RequestOrder};
 use crate::broker::telemetry::incidents::Incident;
-use crate::fault::FaultSpec;
-use crate::raft::Message;
-use crate::wire::api::ApiKey;
-use crate::wire::api::k30000_raft::RaftRequest;
-use crate::wire::api::k30003_faults::FaultsResponse;
-use crate::wire::api::k30007_load_faults::LoadFaultsResponse;
-use crate::wire::api::k30008_trace::TraceRequest;
-use crate::wire::api::k30020_quorum_report::{QuorumReportRequest, QuorumReportResponse};
-use crate::wire::api::k30030_describe_fetches::DescribeFetchesRequest;
-use crate::wire::codec::{Reader, Wire};
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k30000_raft::RaftRequest;
+use crate::protocol::api::k30003_faults::FaultsResponse;
+use crate::protocol::api::k30007_load_faults::LoadFaultsResponse;
+use crate::protocol::api::k30008_trace::TraceRequest;
+use crate::protocol::api::k30020_quorum_report::{QuorumReportRequest, QuorumReportResponse};
+use crate::protocol::api::k30030_describe_fetches::DescribeFetchesRequest;
+use crate::protocol::codec::{Reader, Wire};
 
 use super::forward;
 

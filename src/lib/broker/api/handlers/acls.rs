@@ -1,10 +1,10 @@
 //! Parses ACL bindings and filters for the ACL handlers.
 
-use crate::access::{
+use crate::protocol::api::k30_create_acls::RequestCreation;
+use crate::protocol::api::k31_delete_acls::RequestFilter;
+use crate::security::{
     Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind,
 };
-use crate::wire::api::k30_create_acls::RequestCreation;
-use crate::wire::api::k31_delete_acls::RequestFilter;
 
 /// The error message of the ACL APIs if there is no authorizer.
 pub const NO_AUTHORIZER: &str = "No Authorizer is configured on the broker";

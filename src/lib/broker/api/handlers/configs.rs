@@ -3,15 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
 use crate::broker::to_wire;
 use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::config::{Entry, Kind, Layers, Scope, Settings, Source, cordon, keys};
-use crate::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::{BrokerId, CollectMap as _, default_min_isr};
-use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
 

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use crate::broker::api::context::Context;
 use crate::broker::api::node::Node;
-use crate::broker::error::Unavailable;
-use crate::broker::storage::partitions::Topic;
-use crate::broker::to_wire;
-use crate::group::{
+use crate::broker::coordinator::group::{
     CommitOffsets, Committed, Event, Generation, GroupError, InstanceId, MemberId, MemberRef,
     OffsetToCommit, Reply, Ticket,
 };
+use crate::broker::error::Unavailable;
+use crate::broker::storage::partitions::Topic;
+use crate::broker::to_wire;
 use crate::host;
+use crate::protocol::error::ErrorCode;
 use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition, WallMs};
-use crate::wire::error::ErrorCode;
 
 /// The error message if `group.coordinator.rebalance.protocols` does not include `consumer`.
 pub const NOT_SERVED: &str = "The consumer group protocol is disabled on this broker \

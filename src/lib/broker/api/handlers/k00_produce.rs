@@ -6,28 +6,30 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::reply::{Close, Reply, Responder, Resume};
 use crate::broker::drivers::txn::{InTxn, producer_error_code};
+use crate::broker::log::{
+    AppendError, InvalidBatch, Log, ValidBatch, ValidationConfig, validate_within,
+};
+use crate::broker::replica::Acks;
 use crate::broker::runtime::pool::BlockingPool;
 use crate::broker::storage::partition::{Partition, WriteError, Written};
 use crate::broker::storage::partitions::Topic;
 use crate::broker::to_wire;
 use crate::host::Instant;
-use crate::log::{AppendError, InvalidBatch, Log, ValidBatch, ValidationConfig, validate_within};
-use crate::replica::Acks;
-use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
-use crate::wire::api::k00_produce::{
+use crate::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestTopicData, ResponseCurrentLeader, ResponseNodeEndpoint,
     ResponsePartitionResponse, ResponseRecordError, ResponseTopic, ZSTD_VERSION,
 };
-use crate::wire::codec::Wire as _;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{BatchView, ProducerStamp};
+use crate::protocol::codec::Wire as _;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{BatchView, ProducerStamp};
+use crate::security::AclOperation;
+use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 
 use super::leader_endpoints;
 
@@ -650,7 +652,7 @@ fn missing_replica(cx: &Context, topic: &Topic, index: i32) -> NotWritten {
     };
     let leads = matches!(
         not_leader,
-        crate::replica::ReplicaError::NotLeader { leader, .. } if leader == Some(cx.node.id())
+        crate::broker::replica::ReplicaError::NotLeader { leader, .. } if leader == Some(cx.node.id())
     );
     if leads && cx.node.partitions.lacks_some() {
         let message = "the leader cannot open this partition, possibly because its disk is full; \
@@ -730,7 +732,9 @@ fn out_of_memory(purpose: &str) -> NotWritten {
 
 fn not_written(error: &WriteError) -> ResponsePartitionResponse {
     let mut result = rejected(to_wire::write(error));
-    if let WriteError::Rejected(crate::replica::ReplicaError::NotLeader { leader, epoch }) = error {
+    if let WriteError::Rejected(crate::broker::replica::ReplicaError::NotLeader { leader, epoch }) =
+        error
+    {
         result.current_leader = ResponseCurrentLeader {
             leader_id: leader.map_or(-1, BrokerId::get),
             leader_epoch: epoch.get(),

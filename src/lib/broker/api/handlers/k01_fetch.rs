@@ -5,18 +5,22 @@
 
 mod history;
 mod repair;
+pub(super) mod response;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::late_faults::LateFaults;
 use crate::broker::api::reply::{Close, Reply, Responder, WithRecords};
+use crate::broker::fault::InjectedErrors;
+use crate::broker::log::{ReadError, ReadFrom};
+use crate::broker::partition::{CompactionReport, LeaderCompaction};
+use crate::broker::replica::ReplicaError;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::state::fetch_sessions::{FetchContext, FetchKind, FetchSessions, TopicRef};
 use crate::broker::storage::partition::{
@@ -27,23 +31,20 @@ use crate::broker::storage::partitions::Table;
 use crate::broker::storage::replication::ParkedFetch;
 use crate::broker::storage::watch::{Waiter, Watch};
 use crate::broker::to_wire;
-use crate::fault::InjectedErrors;
 use crate::host;
-use crate::log::{ReadError, ReadFrom};
-use crate::os::{DESCRIPTORS, FileSlice, SENDFILE_BYTES_MIN, Uncached};
-use crate::partition::{CompactionReport, LeaderCompaction};
-use crate::replica::ReplicaError;
+use crate::os::{DESCRIPTORS, Uncached};
+use crate::protocol::api::k01_fetch::{
+    FetchRequest, FetchResponse, REPAIR_REPLICA_ID, RequestPartition, ResponseNodeEndpoint,
+    ResponsePartition, ResponseTopic,
+};
+use crate::protocol::codec::Records;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::limits::LOADED_PARTITIONS_MAX;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId};
-use crate::wire::api::k01_fetch::{
-    FetchRequest, FetchResponse, REPAIR_REPLICA_ID, RequestPartition, ResponseAbortedTransaction,
-    ResponseCurrentLeader, ResponseDivergingEpoch, ResponseNodeEndpoint, ResponsePartition,
-    ResponseTopic,
-};
-use crate::wire::codec::Records;
-use crate::wire::error::ErrorCode;
 
 use super::leader_endpoints;
+use response::{RecordsCollector, partition_response};
 
 /// First version that names topics by id.
 const TOPIC_ID_VERSION: i16 = 13;
@@ -868,29 +869,6 @@ impl Fetch {
     }
 }
 
-/// Collects the records of one response.
-struct RecordsCollector<'a> {
-    cx: &'a Context,
-    /// The file regions that the connection sends.
-    slices: Vec<FileSlice>,
-    /// The size of the records that were copied into the response.
-    copied_len: usize,
-}
-
-impl RecordsCollector<'_> {
-    /// Returns the `records` field for a slice. If the slice is unreadable, reports that and
-    /// returns `None`.
-    fn add(&mut self, slice: FileSlice) -> Option<Records> {
-        match response_records(&slice, &mut self.slices, &mut self.copied_len) {
-            Ok(records) => Some(records),
-            Err(error) => {
-                self.cx.node.partitions.faults().send_failed(&slice, error);
-                None
-            }
-        }
-    }
-}
-
 /// Reads the data on a blocking thread, and ignores errors.
 async fn load_into_page_cache(on_disk: Vec<Uncached>) {
     spawn_blocking_isolated("a disk read", move || {
@@ -907,107 +885,6 @@ fn deduplicate<'a, T>(partitions: impl Iterator<Item = &'a Arc<T>>) -> Vec<&'a A
     partitions.sort_unstable_by_key(|partition| Arc::as_ptr(partition));
     partitions.dedup_by(|a, b| Arc::ptr_eq(a, b));
     partitions
-}
-
-fn partition_response(
-    version: i16,
-    index: i32,
-    result: PartitionResult,
-    collector: &mut RecordsCollector<'_>,
-) -> ResponsePartition {
-    match result {
-        // Kafka sends an empty list here and null for other errors. Both mean none.
-        PartitionResult::Unknown(code) => ResponsePartition {
-            aborted_transactions: Some(Vec::new()),
-            ..error_partition(index, code)
-        },
-        PartitionResult::Failed(error) => failed_partition(version, index, &error),
-        PartitionResult::Read(fetched, compaction) => {
-            fetched_partition(index, *fetched, compaction, collector)
-        }
-        PartitionResult::Redirected(fetched, preferred_replica) => ResponsePartition {
-            preferred_read_replica: preferred_replica.get(),
-            ..fetched_partition(index, *fetched, None, collector)
-        },
-    }
-}
-
-/// Builds the response for a successful read.
-fn fetched_partition(
-    index: i32,
-    fetched: FetchResult,
-    compaction: Option<LeaderCompaction>,
-    collector: &mut RecordsCollector<'_>,
-) -> ResponsePartition {
-    let records = match fetched.slice {
-        Some(slice) => collector.add(slice),
-        None => Some(Records::EMPTY),
-    };
-    let Some(records) = records else {
-        return error_partition(index, ErrorCode::KafkaStorageError);
-    };
-
-    let aborted = fetched.aborted.map(|aborted| {
-        let entries = aborted.into_iter();
-        entries
-            .map(|txn| ResponseAbortedTransaction {
-                producer_id: txn.producer_id,
-                first_offset: txn.first,
-            })
-            .collect()
-    });
-    let diverging_epoch = match fetched.diverging {
-        Some((epoch, end)) => ResponseDivergingEpoch { epoch: epoch.get(), end_offset: end.get() },
-        None => ResponseDivergingEpoch::default(),
-    };
-    ResponsePartition {
-        partition_index: index,
-        high_watermark: fetched.high_watermark.get(),
-        last_stable_offset: fetched.last_stable.get(),
-        log_start_offset: fetched.log_start.get(),
-        aborted_transactions: aborted,
-        diverging_epoch,
-        snapshot_id: compaction.map(LeaderCompaction::encode).unwrap_or_default(),
-        records,
-        ..ResponsePartition::default()
-    }
-}
-
-/// Copies a small slice that is in the page cache into the response. Any other slice is left to the
-/// connection, which can wait for the disk without blocking its thread.
-pub(super) fn response_records(
-    slice: &FileSlice,
-    slices: &mut Vec<FileSlice>,
-    copied: &mut usize,
-) -> std::io::Result<Records> {
-    let bytes_len = slice.bytes_len;
-    if bytes_len < SENDFILE_BYTES_MIN
-        && *copied < COPIED_BYTES_MAX
-        && let Some(bytes) = slice.to_vec_cached()?
-    {
-        *copied += bytes_len;
-        return Ok(Records::Here(bytes.into()));
-    }
-    slices.push(slice.clone());
-    Ok(Records::Elsewhere {
-        slot: u32::try_from(slices.len() - 1).expect("far fewer partitions fit into a frame"),
-        bytes_len,
-    })
-}
-
-fn failed_partition(version: i16, index: i32, error: &PartitionReadError) -> ResponsePartition {
-    let mut result = error_partition(index, to_wire::read(error));
-    if let PartitionReadError::Rejected(
-        ReplicaError::NotLeader { leader, epoch } | ReplicaError::Fenced { leader, current: epoch },
-    ) = error
-        && version >= CURRENT_LEADER_VERSION
-    {
-        result.current_leader = ResponseCurrentLeader {
-            leader_id: leader.map_or(-1, BrokerId::get),
-            leader_epoch: epoch.get(),
-        };
-    }
-    result
 }
 
 #[cfg(test)]

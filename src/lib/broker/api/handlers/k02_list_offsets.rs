@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::log::TimedOffset;
 use crate::broker::storage::partition::{Isolation, Partition, PartitionReadError, ReadBarrier};
 use crate::broker::storage::partitions::Table;
 use crate::broker::to_wire;
-use crate::log::TimedOffset;
-use crate::types::{LeaderEpoch, Offset, WallMs};
-use crate::wire::api::k02_list_offsets::{
+use crate::protocol::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, RequestPartition, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// First version that knows OFFSET_NOT_AVAILABLE (KIP-207).
 const NOT_AVAILABLE_VERSION: i16 = 5;

@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
+use crate::broker::controller::{ClusterImage, Topic};
 use crate::broker::storage::TRANSACTIONS_TOPIC;
-use crate::controller::{ClusterImage, Topic};
 use crate::host::JoinSet;
-use crate::types::{BrokerId, TopicId, TopicName, Uuid};
-use crate::wire::api::k03_metadata::{
+use crate::protocol::api::k03_metadata::{
     MetadataRequest, MetadataResponse, RequestTopic, ResponseBroker, ResponsePartition,
     ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{BrokerId, TopicId, TopicName, Uuid};
 
 use super::{cluster_operations, controller_id, offline};
 

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{CommitOffsets, MemberRef, OffsetToCommit};
 use crate::broker::storage::partitions::{Table, Topic};
-use crate::group::{CommitOffsets, MemberRef, OffsetToCommit};
-use crate::wire::api::k08_offset_commit::{
+use crate::protocol::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestTopic, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::groups::{commit_codes, commit_event, member_identity, to_commit};
 use super::restored::{record_removed_member, remove_impossible_offsets};

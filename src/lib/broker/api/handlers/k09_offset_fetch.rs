@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{Committed, Groups};
 use crate::broker::storage::partitions::Table;
 use crate::broker::to_wire;
-use crate::group::{Committed, Groups};
-use crate::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid};
-use crate::wire::api::k09_offset_fetch::{
+use crate::protocol::api::k09_offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic, ResponseGroup,
     ResponseGroupTopic, ResponseGroupTopicPartition, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid};
 
 use super::groups::member_identity;
 use super::{merged, once};
@@ -265,7 +265,7 @@ fn failed(requested: RequestGroupTopic, error_code: i16) -> ResponseGroupTopic {
     }
 }
 
-fn newer_topic(topic: crate::wire::api::k09_offset_fetch::RequestTopic) -> RequestGroupTopic {
+fn newer_topic(topic: crate::protocol::api::k09_offset_fetch::RequestTopic) -> RequestGroupTopic {
     RequestGroupTopic {
         name: topic.name,
         topic_id: Uuid::ZERO,

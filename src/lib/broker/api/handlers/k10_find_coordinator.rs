@@ -1,15 +1,15 @@
 //! Key 10, FindCoordinator: finds the coordinator of a group or transactional id. The first request
 //! creates the internal topic.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
-use crate::types::BrokerId;
-use crate::wire::api::k10_find_coordinator::{
+use crate::protocol::api::k10_find_coordinator::{
     FindCoordinatorRequest, FindCoordinatorResponse, ResponseCoordinator,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::BrokerId;
 
 /// First version that can name several keys.
 const KEYS_FROM: i16 = 4;

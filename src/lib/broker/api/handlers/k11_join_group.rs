@@ -3,12 +3,14 @@
 
 use bytes::Bytes;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{
+    Event, InstanceId, Join, JoinRejection, JoinReply, MemberId, Protocol, Reply,
+};
 use crate::broker::to_wire;
-use crate::group::{Event, InstanceId, Join, JoinRejection, JoinReply, MemberId, Protocol, Reply};
-use crate::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse, ResponseMember};
+use crate::protocol::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse, ResponseMember};
+use crate::security::AclOperation;
 
 use super::groups::{member, random_uuid, submit};
 use super::restored::record_removed_member;
@@ -43,7 +45,7 @@ pub async fn handle(cx: &Context, version: i16, request: JoinGroupRequest) -> Jo
 
 fn join(cx: &Context, version: i16, request: JoinGroupRequest) -> Join {
     // Copy the metadata. It lives as long as the member, and must not keep the request frame alive.
-    let protocol = |p: crate::wire::api::k11_join_group::RequestProtocol| Protocol {
+    let protocol = |p: crate::protocol::api::k11_join_group::RequestProtocol| Protocol {
         name: p.name.into(),
         metadata: Bytes::copy_from_slice(&p.metadata),
     };

@@ -1,11 +1,11 @@
 //! Key 12, Heartbeat: keeps a classic group member's session alive, and tells it whether to rejoin.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{Event, Reply};
 use crate::broker::to_wire;
-use crate::group::{Event, Reply};
-use crate::wire::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use crate::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use crate::security::AclOperation;
 
 use super::groups::{code_of, member_identity, submit};
 use super::restored::record_removed_member;

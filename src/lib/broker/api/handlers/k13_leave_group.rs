@@ -1,14 +1,14 @@
 //! Key 13, LeaveGroup: members leave a classic group, or an admin client removes them.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{Event, InstanceId, LeavingMember, Reply};
 use crate::broker::to_wire;
-use crate::group::{Event, InstanceId, LeavingMember, Reply};
-use crate::wire::api::k13_leave_group::{
+use crate::protocol::api::k13_leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, RequestMember, ResponseMember,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::groups::{code_of, member, submit};
 

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{Event, MemberId, Reply, Sync};
 use crate::broker::to_wire;
-use crate::group::{Event, MemberId, Reply, Sync};
-use crate::wire::api::k14_sync_group::{SyncGroupRequest, SyncGroupResponse};
+use crate::protocol::api::k14_sync_group::{SyncGroupRequest, SyncGroupResponse};
+use crate::security::AclOperation;
 
 use super::groups::{member_identity, submit};
 

@@ -1,15 +1,15 @@
 //! Key 15, DescribeGroups: the state, members and assignments of classic groups.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::broker::to_wire;
-use crate::group::{
+use crate::broker::coordinator::group::{
     ClassicGroupDescription, DescribedMember, GroupError, GroupState, Groups, InstanceId,
 };
-use crate::wire::api::k15_describe_groups::{
+use crate::broker::to_wire;
+use crate::protocol::api::k15_describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, ResponseGroup, ResponseMember,
 };
+use crate::security::AclOperation;
 
 use super::{OPERATIONS_OMITTED, once};
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::GroupListing;
 use crate::broker::to_wire;
-use crate::group::GroupListing;
-use crate::wire::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
+use crate::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
+use crate::security::AclOperation;
 
 /// The group type in which the members compute the assignment.
 const CLASSIC: &str = "classic";

@@ -2,8 +2,8 @@
 //! `net/connection/sasl.rs`.
 
 use crate::broker::api::context::Context;
-use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use crate::protocol::error::ErrorCode;
 
 /// Responds with ILLEGAL_SASL_STATE and keeps the connection open.
 pub async fn handle(

@@ -4,8 +4,10 @@ use std::sync::atomic::Ordering;
 
 use crate::broker::api::context::Context;
 use crate::broker::state::features;
-use crate::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k18_api_versions::{
+    ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey,
+};
+use crate::protocol::error::ErrorCode;
 
 /// First version with the client's software name in the request and features in the response.
 const FEATURES_FROM: i16 = 3;

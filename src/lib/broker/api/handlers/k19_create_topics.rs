@@ -1,18 +1,18 @@
 //! Key 19, CreateTopics.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::{Charge, Mutations};
-use crate::broker::to_wire;
-use crate::controller::{
+use crate::broker::controller::{
     Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, RequestAttempt,
 };
-use crate::types::TopicId;
-use crate::wire::api::k19_create_topics::{
+use crate::broker::to_wire;
+use crate::protocol::api::k19_create_topics::{
     CreateTopicsRequest, CreateTopicsResponse, RequestTopic, ResponseConfig, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::TopicId;
 
 use super::configs::{source_number, topic_entries};
 use super::{NOT_AUTHORIZED, OVER_QUOTA};

@@ -1,16 +1,16 @@
 //! Key 20, DeleteTopics.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
+use crate::broker::controller::{ClusterImage, Command, ControllerError, Removed, Reply, TopicKey};
 use crate::broker::to_wire;
-use crate::controller::{ClusterImage, Command, ControllerError, Removed, Reply, TopicKey};
-use crate::types::Uuid;
-use crate::wire::api::k20_delete_topics::{
+use crate::protocol::api::k20_delete_topics::{
     DeleteTopicsRequest, DeleteTopicsResponse, RequestTopic, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::Uuid;
 
 use super::{NOT_AUTHORIZED, OVER_QUOTA};
 

@@ -6,24 +6,24 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::log::DataDirError;
 use crate::broker::storage::partition::{DeleteRecordsError, Partition, ReadBarrier, Reader};
 use crate::broker::storage::partitions::{Table, Topic};
 use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::log::DataDirError;
 use crate::os::is_disk_full;
-use crate::types::Offset;
-use crate::wire::api::k21_delete_records::{
+use crate::protocol::api::k21_delete_records::{
     DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition, RequestTopic, ResponsePartition,
     ResponseTopic,
 };
-use crate::wire::api::k30006_broker_report::TrimmedLog;
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k30006_broker_report::TrimmedLog;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::Offset;
 
 use super::merged;
 

@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::txn::{InitParams, TxnError, TxnRequest, TxnResponse};
 use crate::broker::drivers::txn::producer_of;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
 use crate::broker::to_wire;
-use crate::txn::{InitParams, TxnError, TxnRequest, TxnResponse};
+use crate::protocol::api::k22_init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::ProducerId;
-use crate::wire::api::k22_init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::wire::error::ErrorCode;
 
 use super::downgrade_fenced;
 

@@ -1,14 +1,14 @@
 //! Key 23, OffsetForLeaderEpoch: returns the end offset of a leader epoch, which lets a reader
 //! detect log truncation (KIP-101, KIP-320).
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
-use crate::types::LeaderEpoch;
-use crate::wire::api::k23_offset_for_leader_epoch::{
+use crate::protocol::api::k23_offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ResponsePartition, ResponseTopic,
 };
+use crate::security::AclOperation;
+use crate::types::LeaderEpoch;
 
 /// For each partition, returns the largest epoch that is not above the requested one, and its end
 /// offset. Both are -1 if there is none.

@@ -1,19 +1,19 @@
 //! Key 24, AddPartitionsToTxn: adds partitions to a transaction. From version 4, brokers use it to
 //! add or verify partitions for several transactions at once.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::txn::{Protocol, TxnRequest, TxnResponse};
 use crate::broker::drivers::txn::{InTxn, partitions_of, producer_of};
 use crate::broker::to_wire;
 use crate::host::JoinSet;
-use crate::txn::{Protocol, TxnRequest, TxnResponse};
-use crate::types::{OrderBy as _, TopicName, TopicPartition, limits};
-use crate::wire::api::k24_add_partitions_to_txn::{
+use crate::protocol::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction,
     ResponseResultsByPartition, ResponseResultsByTransaction, ResponseTopic, ResponseTopicResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{OrderBy as _, TopicName, TopicPartition, limits};
 
 use super::downgrade_fenced;
 

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::txn::{Protocol, TxnRequest};
 use crate::broker::drivers::txn::producer_of;
 use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::to_wire;
-use crate::txn::{Protocol, TxnRequest};
+use crate::protocol::api::k25_add_offsets_to_txn::{
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
+};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
-use crate::wire::api::k25_add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use crate::wire::error::ErrorCode;
 
 use super::downgrade_fenced;
 

@@ -1,13 +1,15 @@
 //! Key 26, EndTxn: commits or aborts a transaction.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::txn::{
+    Producer, Protocol, TxnError, TxnRequest, TxnResponse, TxnResult,
+};
 use crate::broker::drivers::txn::producer_of;
 use crate::broker::to_wire;
-use crate::txn::{Producer, Protocol, TxnError, TxnRequest, TxnResponse, TxnResult};
-use crate::wire::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::downgrade_fenced;
 

@@ -1,14 +1,14 @@
 //! Key 27, WriteTxnMarkers: a coordinator, or an operator (KIP-664), ends transactions in
 //! partitions that this node leads.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::wire::api::k27_write_txn_markers::{
+use crate::protocol::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 /// Responds when the markers are committed.
 pub async fn handle(

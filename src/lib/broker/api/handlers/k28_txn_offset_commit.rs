@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{CommitOffsets, OffsetToCommit};
 use crate::broker::drivers::txn::{InTxn, producer_error_code};
 use crate::broker::storage::partitions::{Table, Topic};
 use crate::broker::to_wire;
-use crate::group::{CommitOffsets, OffsetToCommit};
-use crate::wire::api::k28_txn_offset_commit::{
+use crate::protocol::api::k28_txn_offset_commit::{
     ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use crate::wire::error::ErrorCode;
-use crate::wire::records::ProducerStamp;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::ProducerStamp;
+use crate::security::AclOperation;
 
 use super::groups::{commit_codes, commit_event, member_identity, to_commit};
 use super::restored::{ensure_transactions_topic, remove_impossible_offsets};

@@ -1,13 +1,13 @@
 //! Key 29, DescribeAcls: lists the ACLs that match a filter.
 
-use crate::access::{Acl, AclOperation};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::wire::api::k29_describe_acls::{
+use crate::protocol::api::k29_describe_acls::{
     DescribeAclsRequest, DescribeAclsResponse, ResponseAcl, ResponseResource,
 };
-use crate::wire::api::k31_delete_acls::RequestFilter;
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k31_delete_acls::RequestFilter;
+use crate::protocol::error::ErrorCode;
+use crate::security::{Acl, AclOperation};
 
 use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, filter};

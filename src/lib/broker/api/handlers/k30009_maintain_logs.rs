@@ -7,15 +7,15 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::broker::api::node::Node;
+use crate::broker::log::{Log, LogError};
+use crate::broker::partition::CompactionTrigger;
 use crate::broker::storage::partition::Partition;
 use crate::broker::storage::partitions::Table;
-use crate::log::{Log, LogError};
-use crate::partition::CompactionTrigger;
-use crate::types::{Clock as _, Offset, WallMs};
-use crate::wire::api::k30009_maintain_logs::{
+use crate::protocol::api::k30009_maintain_logs::{
     CHECKPOINT, COMPACT, DESCRIBE, MaintainLogsRequest, MaintainLogsResponse, RequestPartition,
     ResponsePartition,
 };
+use crate::types::{Clock as _, Offset, WallMs};
 
 /// How long to wait for the metadata log or for other replicas.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);

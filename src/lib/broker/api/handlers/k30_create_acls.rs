@@ -1,12 +1,14 @@
 //! Key 30, CreateAcls.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::Command;
 use crate::broker::to_wire;
-use crate::controller::Command;
-use crate::wire::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse, ResponseResult};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k30_create_acls::{
+    CreateAclsRequest, CreateAclsResponse, ResponseResult,
+};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, acl};

@@ -1,14 +1,14 @@
 //! Key 31, DeleteAcls.
 
-use crate::access::{Acl, AclOperation};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{Command, Reply};
 use crate::broker::to_wire;
-use crate::controller::{Command, Reply};
-use crate::wire::api::k31_delete_acls::{
+use crate::protocol::api::k31_delete_acls::{
     DeleteAclsRequest, DeleteAclsResponse, ResponseFilterResult, ResponseMatchingAcl,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::{Acl, AclOperation};
 
 use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, filter};

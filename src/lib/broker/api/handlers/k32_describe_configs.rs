@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::AclOperation;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{ClusterImage, Resource};
 use crate::config::{Entry, Layers, Scope, Settings, Source, keys, unimplemented};
-use crate::controller::{ClusterImage, Resource};
-use crate::types::TopicName;
-use crate::types::limits::DESCRIBED_RESOURCES_MAX;
-use crate::wire::api::k32_describe_configs::{
+use crate::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
     ResponseResult, ResponseSynonym,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::TopicName;
+use crate::types::limits::DESCRIBED_RESOURCES_MAX;
 
 use super::configs::{
     Failure, SOURCE_OF_LOGGERS, authorize, broker_named, kind, source_number, topic_entries,

@@ -1,8 +1,8 @@
 //! Key 33, AlterConfigs: replaces all dynamic configs of a resource.
 
 use crate::broker::api::context::Context;
-use crate::controller::ConfigUpdate;
-use crate::wire::api::k33_alter_configs::{
+use crate::broker::controller::ConfigUpdate;
+use crate::protocol::api::k33_alter_configs::{
     AlterConfigsRequest, AlterConfigsResponse, ResponseResource,
 };
 

@@ -1,14 +1,14 @@
 //! Key 34, AlterReplicaLogDirs: moves replicas between the log directories of a broker. A klog node
 //! has only one.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::partitions::Table;
-use crate::wire::api::k34_alter_replica_log_dirs::{
+use crate::protocol::api::k34_alter_replica_log_dirs::{
     AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ResponsePartition, ResponseResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::{log_dir, merged, once};
 

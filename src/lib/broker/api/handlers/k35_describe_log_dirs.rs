@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::disk::DiskState;
 use crate::broker::storage::partitions::Table;
 use crate::os;
-use crate::types::OrderBy as _;
-use crate::types::limits::TOPIC_NAME_LEN_MAX;
-use crate::wire::api::k35_describe_log_dirs::{
+use crate::protocol::api::k35_describe_log_dirs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, RequestTopic, ResponsePartition,
     ResponseResult, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::OrderBy as _;
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
 
 use super::log_dir;
 

@@ -2,8 +2,10 @@
 //! `net/connection/sasl.rs`.
 
 use crate::broker::api::context::Context;
-use crate::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k36_sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use crate::protocol::error::ErrorCode;
 
 /// Responds with ILLEGAL_SASL_STATE and keeps the connection open.
 pub async fn handle(

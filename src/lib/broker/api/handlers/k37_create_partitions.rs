@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
-use crate::broker::to_wire;
-use crate::controller::{
+use crate::broker::controller::{
     ClusterImage, Command, ControllerError, NewPartitions, PartitionsAdded, Reply,
 };
-use crate::types::CollectMap as _;
-use crate::wire::api::k37_create_partitions::{
+use crate::broker::to_wire;
+use crate::protocol::api::k37_create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, RequestTopic, ResponseResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::CollectMap as _;
 
 use super::{NOT_AUTHORIZED, OVER_QUOTA};
 

@@ -1,14 +1,14 @@
 //! Key 42, DeleteGroups: deletes empty groups and their committed offsets.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::GroupError;
 use crate::broker::to_wire;
-use crate::group::GroupError;
-use crate::wire::api::k42_delete_groups::{
+use crate::protocol::api::k42_delete_groups::{
     DeleteGroupsRequest, DeleteGroupsResponse, ResponseResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::groups::{code_of, delete};
 use super::once;

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{Command, ControllerError, Elected, Election, Reply, TooLarge};
 use crate::broker::to_wire;
-use crate::controller::{Command, ControllerError, Elected, Election, Reply, TooLarge};
-use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
-use crate::wire::api::k43_elect_leaders::{
+use crate::protocol::api::k43_elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult,
     ResponseReplicaElectionResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;

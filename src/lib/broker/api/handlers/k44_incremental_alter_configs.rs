@@ -1,12 +1,12 @@
 //! Key 44, IncrementalAlterConfigs: changes individual config keys (KIP-339).
 
 use crate::broker::api::context::Context;
-use crate::controller::{ConfigUpdate, Operation};
-use crate::wire::api::k44_incremental_alter_configs::{
+use crate::broker::controller::{ConfigUpdate, Operation};
+use crate::protocol::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, RequestConfig,
     ResponseResource,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
 
 use super::configs::{Failure, ResourceChange, alter};
 

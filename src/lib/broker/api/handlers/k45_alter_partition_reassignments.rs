@@ -1,15 +1,17 @@
 //! Key 45, AlterPartitionReassignments (KIP-455).
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{
+    Command, ControllerError, Reassigned, Reassignment, Reply, TooLarge,
+};
 use crate::broker::to_wire;
-use crate::controller::{Command, ControllerError, Reassigned, Reassignment, Reply, TooLarge};
-use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
-use crate::wire::api::k45_alter_partition_reassignments::{
+use crate::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic,
     ResponsePartition, ResponseTopic,
 };
+use crate::security::AclOperation;
+use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 
 /// Starts or cancels reassignments. Each partition succeeds or fails independently.
 pub async fn handle(

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::types::BrokerId;
-use crate::types::limits::TOPIC_NAME_LEN_MAX;
-use crate::wire::api::k46_list_partition_reassignments::{
+use crate::protocol::api::k46_list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ResponsePartition,
     ResponseTopic,
 };
+use crate::security::AclOperation;
+use crate::types::BrokerId;
+use crate::types::limits::TOPIC_NAME_LEN_MAX;
 
 /// Lists the ongoing reassignments of the requested partitions, or of all. Other and unknown
 /// partitions are omitted.

@@ -1,14 +1,14 @@
 //! Key 47, OffsetDelete: deletes some of a group's committed offsets.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{Event, Reply};
 use crate::broker::to_wire;
-use crate::group::{Event, Reply};
-use crate::wire::api::k47_offset_delete::{
+use crate::protocol::api::k47_offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::groups::{code_of, partition_of, submit};
 

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::{AclOperation, EntityName, Quota, QuotaEntity, QuotaKey};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::types::CollectMap as _;
-use crate::wire::api::k48_describe_client_quotas::{
+use crate::protocol::api::k48_describe_client_quotas::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse, RequestComponent, ResponseEntity,
     ResponseEntry, ResponseValue,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::{AclOperation, EntityName, Quota, QuotaEntity, QuotaKey};
+use crate::types::CollectMap as _;
 
 use super::NOT_AUTHORIZED;
 

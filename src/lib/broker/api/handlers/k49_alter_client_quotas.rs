@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::{AclOperation, Quota, QuotaEntity, QuotaError, QuotaKey};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{Command, QuotaChange};
 use crate::broker::to_wire;
-use crate::controller::{Command, QuotaChange};
-use crate::wire::api::k49_alter_client_quotas::{
+use crate::protocol::api::k49_alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntry, ResponseEntity,
     ResponseEntry,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::{AclOperation, Quota, QuotaEntity, QuotaError, QuotaKey};
 
 use super::{NOT_AUTHORIZED, merged};
 

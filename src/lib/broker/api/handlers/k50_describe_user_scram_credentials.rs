@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::{AclOperation, Credential, Mechanism};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::types::OrderBy as _;
-use crate::wire::api::k50_describe_user_scram_credentials::{
+use crate::protocol::api::k50_describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     ResponseCredentialInfo, ResponseResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::{AclOperation, Credential, Mechanism};
+use crate::types::OrderBy as _;
 
 /// Lists each user's mechanisms and iteration counts, never salts or keys. Every named user gets a
 /// result.

@@ -1,14 +1,16 @@
 //! Key 51, AlterUserScramCredentials (KIP-554).
 
-use crate::access::{AclOperation, Mechanism};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{
+    Command, CredentialChange, CredentialError, Reply, SaltedPassword,
+};
 use crate::broker::to_wire;
-use crate::controller::{Command, CredentialChange, CredentialError, Reply, SaltedPassword};
-use crate::wire::api::k51_alter_user_scram_credentials::{
+use crate::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ResponseResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::{AclOperation, Mechanism};
 
 use super::NOT_AUTHORIZED;
 

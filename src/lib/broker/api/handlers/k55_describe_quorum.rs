@@ -1,16 +1,16 @@
 //! Key 55, DescribeQuorum: the members of the metadata quorum and their progress, which only its
 //! leader knows.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::raft::Status;
-use crate::types::{BrokerId, Clock as _};
-use crate::wire::api::k55_describe_quorum::{
+use crate::broker::quorum::Status;
+use crate::protocol::api::k55_describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, ResponseCurrentVoter, ResponseListener,
     ResponseNode, ResponseObserver, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{BrokerId, Clock as _};
 
 use super::NOT_AUTHORIZED;
 

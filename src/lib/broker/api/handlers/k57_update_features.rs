@@ -1,13 +1,13 @@
 //! Key 57, UpdateFeatures (KIP-584). klog's feature levels are fixed.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::state::features::FEATURES;
-use crate::wire::api::k57_update_features::{
+use crate::protocol::api::k57_update_features::{
     RequestFeatureUpdate, ResponseResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 /// Last version with a result per feature.
 const RESULTS_UNTIL: i16 = 1;

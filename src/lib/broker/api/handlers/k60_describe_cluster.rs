@@ -1,10 +1,10 @@
 //! Key 60, DescribeCluster: the cluster id, the brokers and the controller.
 
 use crate::broker::api::context::Context;
-use crate::wire::api::k60_describe_cluster::{
+use crate::protocol::api::k60_describe_cluster::{
     DescribeClusterRequest, DescribeClusterResponse, ResponseBroker,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
 
 use super::{cluster_operations, controller_id};
 

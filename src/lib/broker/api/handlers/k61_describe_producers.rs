@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::log::ProducerView;
 use crate::broker::storage::partitions::Topic;
-use crate::log::ProducerView;
-use crate::types::Offset;
-use crate::wire::api::k61_describe_producers::{
+use crate::protocol::api::k61_describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ResponseActiveProducer, ResponsePartition,
     ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::Offset;
 
 use super::{merged, once};
 

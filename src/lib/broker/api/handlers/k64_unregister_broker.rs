@@ -1,13 +1,15 @@
 //! Key 64, UnregisterBroker.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::{Command, ControllerError, Reply};
 use crate::broker::to_wire;
-use crate::controller::{Command, ControllerError, Reply};
+use crate::protocol::api::k64_unregister_broker::{
+    UnregisterBrokerRequest, UnregisterBrokerResponse,
+};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::BrokerId;
-use crate::wire::api::k64_unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
 

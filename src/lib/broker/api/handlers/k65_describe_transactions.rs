@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::txn::{Transactions, Txn};
 use crate::broker::to_wire;
 use crate::host::Instant;
-use crate::txn::{Transactions, Txn};
-use crate::types::TopicPartition;
-use crate::wire::api::k65_describe_transactions::{
+use crate::protocol::api::k65_describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTopic,
     ResponseTransactionState,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::TopicPartition;
 
 use super::once;
 

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::txn::{Txn, TxnState};
 use crate::broker::to_wire;
-use crate::txn::{Txn, TxnState};
-use crate::types::{Clock as _, TransactionalId, WallMs, limits, pattern};
-use crate::wire::api::k66_list_transactions::{
+use crate::protocol::api::k66_list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, ResponseTransactionState,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{Clock as _, TransactionalId, WallMs, limits, pattern};
 
 /// Lists the transactions that match all given filters.
 pub async fn handle(

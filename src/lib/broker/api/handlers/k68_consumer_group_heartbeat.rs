@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::broker::to_wire;
-use crate::group::{
+use crate::broker::coordinator::group::{
     ConsumerHeartbeat, ConsumerHeartbeatReply, Event, HeartbeatKind, InstanceId, MemberId, Reply,
     TopicIdPartition,
 };
-use crate::types::PartitionIndex;
-use crate::wire::api::k68_consumer_group_heartbeat::{
+use crate::broker::to_wire;
+use crate::protocol::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
     ResponseAssignment, ResponseTopicPartition,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::PartitionIndex;
 
 use super::groups::{NOT_SERVED, member, random_uuid, submit};
 

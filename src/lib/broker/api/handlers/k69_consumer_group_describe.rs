@@ -1,17 +1,19 @@
 //! Key 69, ConsumerGroupDescribe: the members of KIP-848 groups, with their current and target
 //! assignments.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::coordinator::group::{
+    ConsumerDescription, ConsumerGroupDescription, GroupError, Groups, InstanceId,
+};
 use crate::broker::to_wire;
-use crate::group::{ConsumerDescription, ConsumerGroupDescription, GroupError, Groups, InstanceId};
-use crate::types::{TopicId, TopicName};
-use crate::wire::api::k69_consumer_group_describe::{
+use crate::protocol::api::k69_consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseAssignment, ResponseGroup,
     ResponseMember, ResponseTargetAssignment, ResponseTopicPartition,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{TopicId, TopicName};
 
 use super::groups::NOT_SERVED;
 use super::{OPERATIONS_OMITTED, once};

@@ -1,13 +1,13 @@
 //! Key 74, ListConfigResources: the resources whose configs can be described.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::controller::Resource;
-use crate::wire::api::k74_list_config_resources::{
+use crate::broker::controller::Resource;
+use crate::protocol::api::k74_list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse, ResponseConfigResource,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 
 use super::configs::kind;
 

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::controller::{ClusterImage, Topic};
-use crate::types::{BrokerId, TopicName};
-use crate::wire::api::k75_describe_topic_partitions::{
+use crate::broker::controller::{ClusterImage, Topic};
+use crate::protocol::api::k75_describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, RequestCursor,
     ResponseNextCursor, ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{BrokerId, TopicName};
 
 use super::{OPERATIONS_OMITTED, offline, once};
 

@@ -1,13 +1,13 @@
 //! Key 76, ShareGroupHeartbeat: a member joins, stays in or leaves a share group, and learns its
 //! assignment.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::share::Heartbeat;
-use crate::wire::api::k76_share_group_heartbeat::{
+use crate::broker::coordinator::share::Heartbeat;
+use crate::protocol::api::k76_share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
+use crate::security::AclOperation;
 
 use super::share::Failure;
 

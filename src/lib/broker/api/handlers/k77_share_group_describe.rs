@@ -1,13 +1,13 @@
 //! Key 77, ShareGroupDescribe: the members of share groups, and their assignments.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::share::ShareGroup;
-use crate::wire::api::k77_share_group_describe::{
+use crate::broker::coordinator::share::ShareGroup;
+use crate::protocol::api::k77_share_group_describe::{
     ResponseAssignment, ResponseGroup, ResponseMember, ResponseTopicPartition,
     ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
+use crate::security::AclOperation;
 
 use super::once;
 use super::share::Failure;

@@ -10,25 +10,25 @@ use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::late_faults::LateFaults;
 use crate::broker::api::reply::{Close, Reply, Responder, WithRecords};
+use crate::broker::coordinator::share::{
+    AcquireParams, OPEN_EPOCH, PartitionId, SessionUpdate, ShareError, SharePartition,
+};
 use crate::broker::drivers::share::{QueuedFetch, ShareLeader};
+use crate::broker::fault::InjectedErrors;
+use crate::broker::log::{ReadError, ReadFrom};
+use crate::broker::partition::SpanParams;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::partition::{PartitionReadError, Reader};
 use crate::broker::storage::watch::Waiter;
 use crate::broker::to_wire;
-use crate::fault::InjectedErrors;
-use crate::log::{ReadError, ReadFrom};
 use crate::os::{DESCRIPTORS, FileSlice, Uncached};
-use crate::partition::SpanParams;
-use crate::share::{
-    AcquireParams, OPEN_EPOCH, PartitionId, SessionUpdate, ShareError, SharePartition,
-};
-use crate::types::Tick;
-use crate::wire::api::k78_share_fetch::{
+use crate::protocol::api::k78_share_fetch::{
     AcquiredRecords, ResponsePartition, ResponseTopic, ShareFetchRequest, ShareFetchResponse,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::Tick;
 
-use super::k01_fetch::response_records;
+use super::k01_fetch::response::response_records;
 use super::share::{Failure, Redirects, SessionRequest, is_leadership_error};
 
 const BATCH_OPTIMIZED: i8 = 0;

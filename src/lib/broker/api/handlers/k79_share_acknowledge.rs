@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use crate::broker::api::context::Context;
-use crate::share::{OPEN_EPOCH, SessionUpdate, ShareError};
-use crate::wire::api::k79_share_acknowledge::{
+use crate::broker::coordinator::share::{OPEN_EPOCH, SessionUpdate, ShareError};
+use crate::protocol::api::k79_share_acknowledge::{
     ResponsePartition, ResponseTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
 

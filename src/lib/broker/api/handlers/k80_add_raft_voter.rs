@@ -1,14 +1,14 @@
 //! Key 80, AddRaftVoter (KIP-853). A node is identified by its id, so the directory id and the
 //! listeners are ignored.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
+use crate::broker::controller::QuorumRole;
 use crate::broker::drivers::quorum::VoterError;
-use crate::controller::QuorumRole;
+use crate::protocol::api::k80_add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::BrokerId;
-use crate::wire::api::k80_add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
 

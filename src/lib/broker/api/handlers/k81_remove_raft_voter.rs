@@ -2,8 +2,10 @@
 //! ignored.
 
 use crate::broker::api::context::Context;
-use crate::controller::QuorumRole;
-use crate::wire::api::k81_remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use crate::broker::controller::QuorumRole;
+use crate::protocol::api::k81_remove_raft_voter::{
+    RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+};
 
 use super::k80_add_raft_voter::change_voter;
 

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::share::{PartitionId, ShareGroup};
-use crate::types::TopicId;
-use crate::wire::api::k90_describe_share_group_offsets::{
+use crate::broker::coordinator::share::{PartitionId, ShareGroup};
+use crate::protocol::api::k90_describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
     RequestTopic, ResponseGroup, ResponsePartition, ResponseTopic,
 };
-use crate::wire::share_records::StateValue;
+use crate::protocol::share_records::StateValue;
+use crate::security::AclOperation;
+use crate::types::TopicId;
 
 use super::once;
 use super::share::{Failure, by_topic};

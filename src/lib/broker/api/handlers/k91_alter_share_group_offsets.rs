@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::types::TopicId;
-use crate::wire::api::k91_alter_share_group_offsets::{
+use crate::protocol::api::k91_alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, RequestPartition,
     ResponsePartition, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::TopicId;
 
 use super::share::{Failure, readable_topic};
 

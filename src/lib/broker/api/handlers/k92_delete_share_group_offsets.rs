@@ -1,14 +1,14 @@
 //! Key 92, DeleteShareGroupOffsets: deletes the state that a share group without members has for
 //! some topics.
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::share::ShareError;
-use crate::types::TopicId;
-use crate::wire::api::k92_delete_share_group_offsets::{
+use crate::broker::coordinator::share::ShareError;
+use crate::protocol::api::k92_delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, ResponseTopic,
 };
+use crate::security::AclOperation;
+use crate::types::TopicId;
 
 use super::once;
 use super::share::{Failure, readable_topic};

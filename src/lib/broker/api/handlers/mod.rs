@@ -76,10 +76,10 @@ pub use configs::{check_cordon, config_resource};
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::access::AclOperation;
-use crate::controller::{Broker, ClusterImage};
+use crate::broker::controller::{Broker, ClusterImage};
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
 use crate::types::BrokerId;
-use crate::wire::error::ErrorCode;
 
 use super::authorization::AclResource;
 use super::context::Context;

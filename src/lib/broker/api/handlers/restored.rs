@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::broker::api::context::Context;
 use crate::broker::api::node::Node;
+use crate::broker::coordinator::group::OffsetToCommit;
+use crate::broker::peer::PeerConnectionClass;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
-use crate::client::peer::PeerConnectionClass;
-use crate::group::OffsetToCommit;
-use crate::types::{LeaderEpoch, TopicPartition};
-use crate::wire::api::k23_offset_for_leader_epoch::{
+use crate::protocol::api::k23_offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, RequestPartition, RequestTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{LeaderEpoch, TopicPartition};
 
 const OFFSET_FOR_LEADER_EPOCH_VERSION: i16 = 4;
 

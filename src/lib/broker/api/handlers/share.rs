@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::broker::drivers::share::ShareLeader;
-use crate::broker::to_wire;
-use crate::config::share::ShareConfig;
-use crate::fault::InjectedErrors;
-use crate::share::{
+use crate::broker::coordinator::share::{
     CLOSE_EPOCH, PartitionId, SessionKey, SessionUpdate, ShareError, validate_acknowledgements,
     validate_member_id,
 };
-use crate::types::{BrokerId, PartitionIndex, TopicId};
-use crate::wire::api::k78_share_fetch::{
+use crate::broker::drivers::share::ShareLeader;
+use crate::broker::fault::InjectedErrors;
+use crate::broker::to_wire;
+use crate::config::share::ShareConfig;
+use crate::protocol::api::k78_share_fetch::{
     AcknowledgementBatch, CurrentLeader, NodeEndpoint, RequestTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::AclOperation;
+use crate::types::{BrokerId, PartitionIndex, TopicId};
 
 /// How long an acknowledgement waits to become durable: longer than a coordinator failover, shorter
 /// than a client's request timeout.

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::broker::controller::ClusterImage;
+use crate::broker::log::{ReadError, ValidBatch};
+use crate::broker::replica::{Acks, Outcome, ReplicaError};
 use crate::broker::storage::partition::{Partition, PartitionReadError, WriteError, Written};
 use crate::broker::telemetry::notices::Notice;
-use crate::controller::ClusterImage;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::log::{ReadError, ValidBatch};
-use crate::replica::{Acks, Outcome, ReplicaError};
-use crate::types::{Clock as _, LeaderEpoch, Offset, SystemClock, WallMs, limits};
-use crate::wire::codec::DecodeError;
-use crate::wire::records::{
+use crate::protocol::codec::DecodeError;
+use crate::protocol::records::{
     Attributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, ProducerStamp, RecordError,
     split_batches,
 };
+use crate::types::{Clock as _, LeaderEpoch, Offset, SystemClock, WallMs, limits};
 
 use super::CoordinatorRuntime;
 

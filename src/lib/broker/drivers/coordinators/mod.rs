@@ -256,9 +256,9 @@ mod tests {
 
     use super::*;
     use crate::broker::Server;
+    use crate::broker::controller::{Partition, Record};
     use crate::broker::server::wiring::publisher;
     use crate::broker::storage::OFFSETS_TOPIC;
-    use crate::controller::{Partition, Record};
     use crate::types::PartitionIndex;
 
     /// A client that lists groups during a leader change gets the groups that remain on this node.

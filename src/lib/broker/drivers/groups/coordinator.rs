@@ -6,25 +6,25 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
+use crate::broker::coordinator::group::{
+    AppendFailure, AppendId, ClusterView, Effect, Event, GroupError, Groups, JoinRejection, Now,
+    Record, Reply, Ticket,
+};
+use crate::broker::coordinator::share::ShareGroups;
 use crate::broker::drivers::coordinators::{
     AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorRuntime, CoordinatorService,
     Coordinators, State, encode_batch,
 };
 use crate::broker::error::Unavailable;
+use crate::broker::log::{AppendError, EndTxn, TxnProof, ValidBatch};
 use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::storage::partition::{WriteError, Written};
 use crate::broker::telemetry::changes::log_rebalances;
 use crate::broker::telemetry::incidents::Incident;
-use crate::group::{
-    AppendFailure, AppendId, ClusterView, Effect, Event, GroupError, Groups, JoinRejection, Now,
-    Record, Reply, Ticket,
-};
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
-use crate::share::ShareGroups;
+use crate::protocol::records::ProducerStamp;
 use crate::types::{Clock as _, Tick};
-use crate::wire::records::ProducerStamp;
 
 use super::{GroupService, group_config, replay};
 

@@ -1,4 +1,4 @@
-//! Runs the group coordinators of this node. The protocol rules are in [`crate::group`].
+//! Runs the group coordinators of this node. The protocol rules are in [`crate::broker::coordinator::group`].
 
 mod coordinator;
 mod replay;
@@ -8,18 +8,18 @@ mod view;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::access::Authorizer;
-use crate::broker::error::Unavailable;
-use crate::broker::storage::OFFSETS_TOPIC;
-use crate::broker::storage::partition::Partition;
-use crate::config::BrokerConfig;
-use crate::group::{
+use crate::broker::coordinator::group::{
     Assignor, EndTransaction, Event, GroupCoordinatorConfig, GroupError, Groups, MigrationPolicy,
     Now, Reply, Ticket,
 };
-use crate::log::{EndTxn, TxnProof};
+use crate::broker::error::Unavailable;
+use crate::broker::log::{EndTxn, TxnProof};
+use crate::broker::storage::OFFSETS_TOPIC;
+use crate::broker::storage::partition::Partition;
+use crate::config::BrokerConfig;
+use crate::protocol::records::ProducerStamp;
+use crate::security::Authorizer;
 use crate::types::{Clock as _, LeaderEpoch, TopicId, TopicName};
-use crate::wire::records::ProducerStamp;
 
 use super::coordinators::{CoordinatorRuntime, Coordinators};
 use super::quorum::ControllerClient;

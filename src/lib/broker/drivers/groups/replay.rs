@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::broker::coordinator::group::{
+    EndTransaction, GroupCoordinatorConfig, GroupRecord, Groups, Record,
+};
+use crate::broker::coordinator::share::ShareGroups;
 use crate::broker::drivers::coordinators::CoordinatorLog;
-use crate::group::{EndTransaction, GroupCoordinatorConfig, GroupRecord, Groups, Record};
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::share::ShareGroups;
+use crate::protocol::codec::DecodeError;
+use crate::protocol::records::{BatchHeader, ControlType};
+use crate::protocol::share_records::ShareRecord;
 use crate::types::WallMs;
-use crate::wire::codec::DecodeError;
-use crate::wire::records::{BatchHeader, ControlType};
-use crate::wire::share_records::ShareRecord;
 
 use super::GroupService;
 

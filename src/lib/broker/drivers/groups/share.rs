@@ -4,6 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use crate::broker::controller::Resource;
+use crate::broker::coordinator::group::{Expulsion, Groups};
+use crate::broker::coordinator::share::{Environment, ShareError, ShareGroups};
 use crate::broker::drivers::coordinators::{
     AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorService as _, encode_batch,
 };
@@ -13,11 +16,8 @@ use crate::broker::storage::partition::Written;
 use crate::broker::telemetry::incidents::Incident;
 use crate::config::Settings;
 use crate::config::share::ShareConfig;
-use crate::controller::Resource;
-use crate::group::{Expulsion, Groups};
-use crate::share::{Environment, ShareError, ShareGroups};
+use crate::protocol::share_records::ShareRecord;
 use crate::types::{Clock as _, Tick, TopicId};
-use crate::wire::share_records::ShareRecord;
 
 use super::GroupService;
 use super::coordinator::Core;

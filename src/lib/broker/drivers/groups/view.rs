@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::access::Authorizer;
+use crate::broker::controller::{ClusterImage, Resource};
+use crate::broker::coordinator::group::{Authorization, ClusterView, ConsumerGroupConfig};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::config::{GroupConsumerConfig, Scope, Settings, Value, key};
-use crate::controller::{ClusterImage, Resource};
-use crate::group::{Authorization, ClusterView, ConsumerGroupConfig};
+use crate::security::Authorizer;
 use crate::types::{CollectMap as _, GroupId};
 
 use super::GroupService;

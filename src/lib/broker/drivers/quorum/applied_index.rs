@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use crate::broker::error::MetadataError;
-use crate::raft::Status;
+use crate::broker::quorum::Status;
 use crate::types::files::APPLIED;
 
 /// Replaces the first digit if the node was one of several voters.

@@ -8,6 +8,7 @@ use std::sync::mpsc::RecvTimeoutError;
 
 use bytes::Bytes;
 
+use crate::broker::controller::{ClusterImage, Record, RecordError, stale_entry};
 use crate::broker::error::{MetadataError, PartitionsError};
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
@@ -15,7 +16,6 @@ use crate::broker::state::producer_ids::ProducerIds;
 use crate::broker::state::quotas::Quotas;
 use crate::broker::storage::partitions::{Deletions, IncompleteLogs, Partitions};
 use crate::broker::telemetry::changes::MetadataChanges;
-use crate::controller::{ClusterImage, Record, RecordError, stale_entry};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;

@@ -7,19 +7,19 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::broker::controller::{
+    BrokerRef, Command, ControllerError, IsrChange, IsrChangeResult, Reply, check_size,
+};
 use crate::broker::error::ControlError;
+use crate::broker::peer::PeerConnectionClass;
 use crate::broker::state::metadata::Metadata;
 use crate::broker::state::peers::Peers;
 use crate::broker::state::producer_ids::ProducerIds;
-use crate::client::peer::PeerConnectionClass;
-use crate::controller::{
-    BrokerRef, Command, ControllerError, IsrChange, IsrChangeResult, Reply, check_size,
-};
 use crate::host;
-use crate::types::{BrokerEpoch, BrokerId, ProducerId, backoff};
-use crate::wire::api::k30001_control::{
+use crate::protocol::api::k30001_control::{
     ControlRequest, ControlResponse, CreateOnDemand, DONE, LATER, STALE,
 };
+use crate::types::{BrokerEpoch, BrokerId, ProducerId, backoff};
 
 use super::QuorumHandle;
 use super::control_codec::{

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::client::peer::PeerConnectionClass;
-use crate::controller::Command;
-use crate::wire::api::k30001_control::{ControlRequest, DONE};
+use crate::broker::controller::Command;
+use crate::broker::peer::PeerConnectionClass;
+use crate::protocol::api::k30001_control::{ControlRequest, DONE};
 
 use super::ControllerClient;
 use super::control_codec::index_of;

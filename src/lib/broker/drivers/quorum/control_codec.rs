@@ -1,21 +1,21 @@
 //! Converts controller commands, heartbeats and their results to and from the inter-broker Control
 //! request and response.
 
-use crate::access::Mechanism;
-use crate::broker::state::metadata::Metadata;
-use crate::broker::to_wire;
-use crate::controller::{
+use crate::broker::controller::{
     BrokerRef, Command, ControllerError, CredentialChange, Ineligibility, IsrChange,
     IsrChangeResult, LogCondition, NewTopic, Registration, Reply, SaltedPassword,
 };
-use crate::types::{
-    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId,
-};
-use crate::wire::api::k30001_control::{
+use crate::broker::state::metadata::Metadata;
+use crate::broker::to_wire;
+use crate::protocol::api::k30001_control::{
     Address, AlterPartitions, ControlRequest, ControlResponse, DONE, FirstCredential, Heartbeat,
     IsrMember, LATER, Listener, PartitionAnswer, PartitionChange, Register, ShortLog,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::security::Mechanism;
+use crate::types::{
+    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId,
+};
 
 use super::controller_request::{BrokerHeartbeat, CommandResult, Intent};
 

@@ -1,10 +1,10 @@
 //! Serves the Control requests that other brokers send to this node as their controller.
 
 use crate::broker::error::ControlError;
-use crate::types::BrokerId;
-use crate::wire::api::k30001_control::{
+use crate::protocol::api::k30001_control::{
     ControlRequest, ControlResponse, LATER, NOT_CONTROLLER, STALE,
 };
+use crate::types::BrokerId;
 
 use super::ControllerClient;
 use super::control_codec::{PeerRequest, done, parse_request, to_response};

@@ -2,7 +2,7 @@
 //!
 //! It decides queued commands against the image, proposes all their records as one Raft entry, and
 //! replies once that entry is applied on this node. It also fences brokers that have crashed or
-//! stopped sending heartbeats. The decisions themselves are in [`crate::controller`].
+//! stopped sending heartbeats. The decisions themselves are in [`crate::broker::controller`].
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -11,21 +11,21 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
+use crate::broker::controller::{
+    Annotation, BrokerRef, ClusterImage, Command, Contacts, ControllerError, Decision,
+    DecisionContext, Leases, Record, Reply, decide, decide_with_contacts, first_records,
+};
 use crate::broker::error::ControlError;
+use crate::broker::log::DataDir;
+use crate::broker::quorum::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
 use crate::broker::state::metadata::{Metadata, MetadataSnapshot, random_id};
 use crate::broker::state::peers::Peers;
 use crate::broker::telemetry::incidents::{self, Incident};
 use crate::broker::telemetry::notices::Notices;
 use crate::broker::telemetry::watchdog::Watchdog;
-use crate::controller::{
-    Annotation, BrokerRef, ClusterImage, Command, Contacts, ControllerError, Decision,
-    DecisionContext, Leases, Record, Reply, decide, decide_with_contacts, first_records,
-};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::DataDir;
-use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
 use crate::types::{BrokerId, Clock as _, SystemClock, Tick, Uuid, backoff, limits};
 
 use super::controller_request::{

@@ -2,8 +2,8 @@
 
 use tokio::sync::oneshot;
 
+use crate::broker::controller::{BrokerRef, Command, Reply};
 use crate::broker::error::ControlError;
-use crate::controller::{BrokerRef, Command, Reply};
 
 /// A request to the controller on this node.
 pub enum ControllerRequest {

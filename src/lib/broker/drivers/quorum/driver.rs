@@ -14,20 +14,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use crate::broker::controller::SilentBroker;
+use crate::broker::quorum::{
+    ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message,
+    Output, ProposeError, Proposed, Quorum, QuorumReport, RaftError, ReportOrigin, Status,
+};
 use crate::broker::state::peers::{Peers, Reachability};
 use crate::broker::telemetry::watchdog::Watchdog;
-use crate::controller::SilentBroker;
 #[cfg(test)]
 use crate::host::simulated::probes::{Branch, PlantedBug};
 use crate::host::thread::{BoundedSender, Receiver, Sender, bounded_queue};
 use crate::host::{self, Instant};
 use crate::os::DirDisk;
-use crate::raft::{
-    ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message,
-    Output, ProposeError, Proposed, Quorum, QuorumReport, RaftError, ReportOrigin, Status,
-};
+use crate::protocol::api::k30000_raft::RaftRequest;
 use crate::types::{BrokerId, limits};
-use crate::wire::api::k30000_raft::RaftRequest;
 
 use super::applier_command::ApplierCommand;
 use super::recovery::{self, Diverged};

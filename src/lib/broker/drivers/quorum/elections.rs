@@ -1,5 +1,5 @@
 //! Looks after the partitions that have live replicas but no leader: surveys their logs for
-//! recoveries and unclean elections, and logs why the others stay offline. `controller/unclean.rs` chooses the leaders.
+//! recoveries and unclean elections, and logs why the others stay offline. `broker/controller/unclean.rs` chooses the leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,27 +7,27 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use crate::broker::controller::{
+    BrokerRef, ClusterImage, Command, Contact, Contacts, Liveness, LogReport, LogReports,
+    OfflinePartition, Reply, Survey, Trigger, UncleanElection,
+};
 use crate::broker::error::ControlError;
+use crate::broker::log::Log;
 use crate::broker::state::metadata::MetadataSnapshot;
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::Notice;
 use crate::config::TopicConfig;
-use crate::controller::{
-    BrokerRef, ClusterImage, Command, Contact, Contacts, Liveness, LogReport, LogReports,
-    OfflinePartition, Reply, Survey, Trigger, UncleanElection,
-};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::Log;
+use crate::protocol::api::k30012_describe_logs::{
+    DescribeLogsRequest, DescribeLogsResponse, EpochStart, RequestPartition, ResponseLog,
+};
 use crate::types::{
     BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicId,
     TopicPartition, Uuid,
-};
-use crate::wire::api::k30012_describe_logs::{
-    DescribeLogsRequest, DescribeLogsResponse, EpochStart, RequestPartition, ResponseLog,
 };
 
 use super::ControllerClient;

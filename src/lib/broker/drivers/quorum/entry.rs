@@ -7,7 +7,7 @@
 
 use bytes::{Buf as _, Bytes};
 
-use crate::controller::{Record, RecordError};
+use crate::broker::controller::{Record, RecordError};
 
 const VERSION: u8 = 0;
 

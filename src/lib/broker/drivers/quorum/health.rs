@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::broker::controller::ClusterImage;
 use crate::broker::state::metadata::Metadata;
 use crate::broker::storage::disk::{Disk, DiskState};
 use crate::broker::storage::flushes::Flushes;
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::Notice;
-use crate::controller::ClusterImage;
 use crate::host;
 use crate::types::limits::DISK_STALL_MIN;
 use crate::types::{BrokerId, TopicPartition};

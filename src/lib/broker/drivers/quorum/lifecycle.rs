@@ -11,7 +11,11 @@ use futures_util::future::join_all;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use crate::broker::controller::{
+    BrokerRef, Command, ControllerError, LogCondition, Registration, Reply,
+};
 use crate::broker::error::{ControlError, MetadataError, StartError};
+use crate::broker::log::{DataDir, Log, Shutdown};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::state::metadata::{Metadata, MetadataSnapshot};
 use crate::broker::state::peers::Peers;
@@ -19,16 +23,14 @@ use crate::broker::storage::partitions::{IncompleteLogs, Partitions};
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::Notice;
 use crate::config::{Layers, Settings, TopicConfig};
-use crate::controller::{BrokerRef, Command, ControllerError, LogCondition, Registration, Reply};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::Branch;
-use crate::log::{DataDir, Log, Shutdown};
 use crate::os::{even_if_full, write_file};
+use crate::protocol::api::k30006_broker_report::LogEpoch;
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
 use crate::types::{BrokerEpoch, BrokerId, Clock as _, SystemClock, backoff};
-use crate::wire::api::k30006_broker_report::LogEpoch;
 
 use super::applier_command::ApplierCommand;
 use super::controller_request::{BrokerHeartbeat, HeartbeatReply, Intent};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::controller::{Broker, ClusterImage, QuorumRole};
-use crate::raft::MembershipChange;
+use crate::broker::controller::{Broker, ClusterImage, QuorumRole};
+use crate::broker::quorum::MembershipChange;
 use crate::types::{BrokerId, Voting};
 
 use super::roles::Members;
@@ -68,7 +68,7 @@ pub(super) fn next_member_change(
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::controller::{Annotation, Record};
+    use crate::broker::controller::{Annotation, Record};
     use crate::types::BrokerEpoch;
 
     fn ids(numbers: &[i32]) -> BTreeSet<BrokerId> {

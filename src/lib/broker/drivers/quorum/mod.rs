@@ -70,17 +70,17 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::broker::config::ServerConfig;
+use crate::broker::controller::{BrokerRef, Registration};
 use crate::broker::error::StartError;
+use crate::broker::quorum::{Quorum, QuorumConfig, RaftError, Status};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::{Supervisor, joined};
 use crate::broker::state::metadata::{Metadata, must_fetch_metadata};
 use crate::broker::state::peers::Peers;
 use crate::broker::telemetry::notices::{Notice, Notices};
-use crate::controller::{BrokerRef, Registration};
 use crate::host;
 use crate::host::thread::{self, Receiver, Thread};
 use crate::os::DirDisk;
-use crate::raft::{Quorum, QuorumConfig, RaftError, Status};
 use crate::types::files::QUORUM;
 use crate::types::{BrokerId, Uuid, join_host_port, limits};
 

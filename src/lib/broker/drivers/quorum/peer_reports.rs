@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::broker::peer::PeerError;
+use crate::broker::quorum::{QuorumReport, ReportOrigin};
 use crate::broker::state::peers::{IncomingPeer, Peers};
-use crate::client::peer::PeerError;
 use crate::host;
-use crate::raft::{QuorumReport, ReportOrigin};
+use crate::protocol::api::k30020_quorum_report::QuorumReportRequest;
 use crate::types::{BrokerId, Uuid};
-use crate::wire::api::k30020_quorum_report::QuorumReportRequest;
 
 use super::QuorumHandle;
 use super::driver::{DriverCommand, TICK};

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
+use crate::broker::quorum::{Divergence, DivergenceCause};
 use crate::os::{replace_file, sync_dir};
-use crate::raft::{Divergence, DivergenceCause};
 use crate::types::BrokerId;
 use crate::types::files::{DIVERGED_QUORUM, OUTDATED, QUORUM};
 

@@ -4,16 +4,16 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use crate::broker::controller::{Annotation, Command, Reply, Trim};
 use crate::broker::error::ControlError;
 use crate::broker::storage::capacity::replica_capacity;
 use crate::broker::to_wire;
-use crate::controller::{Annotation, Command, Reply, Trim};
 use crate::host;
-use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, backoff};
-use crate::wire::api::k30006_broker_report::{
+use crate::protocol::api::k30006_broker_report::{
     BrokerReportRequest, BrokerReportResponse, LogEpoch, TrimmedLog,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, backoff};
 
 use super::ControllerClient;
 

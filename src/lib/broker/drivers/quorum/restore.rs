@@ -19,9 +19,9 @@ use std::path::Path;
 use bytes::Bytes;
 
 use super::entry;
-use crate::controller::{Annotation, Broker, ClusterImage, Partition, Record, stale_entry};
+use crate::broker::controller::{Annotation, Broker, ClusterImage, Partition, Record, stale_entry};
+use crate::broker::quorum::offline::{self, StoredLog};
 use crate::os::{DirDisk, make_private, remove_tree};
-use crate::raft::offline::{self, StoredLog};
 use crate::types::files::{QUORUM, QUORUM_LOG};
 use crate::types::{BrokerId, LeaderEpoch, Uuid};
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 
-use crate::controller::SilentBroker;
+use crate::broker::controller::SilentBroker;
 use crate::types::BrokerId;
 
 /// This node's view of the quorum's leadership.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::broker::controller::{Annotation, Command, QuorumRole};
 use crate::broker::error::ControlError;
-use crate::controller::{Annotation, Command, QuorumRole};
-use crate::raft::{ChangeBasis, MembershipChange, MembershipChangeError, Status};
+use crate::broker::quorum::{ChangeBasis, MembershipChange, MembershipChangeError, Status};
+use crate::protocol::error::ErrorCode;
 use crate::types::BrokerId;
-use crate::wire::error::ErrorCode;
 
 use super::ControllerClient;
 use super::driver::DriverCommand;

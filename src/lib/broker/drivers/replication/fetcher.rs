@@ -12,25 +12,25 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 
+use crate::broker::log::{AppendError, Log};
+use crate::broker::partition::LeaderCompaction;
+use crate::broker::peer::PeerConnectionClass;
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::storage::partition::{
     FetcherAction, LeaderFetchResult, Partition, ReplicaFetchError,
 };
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::storage::replication::FetcherInbox;
-use crate::client::peer::PeerConnectionClass;
 #[cfg(test)]
 use crate::host::simulated::probes::{Branch, PlantedBug};
 use crate::host::{self, Instant};
-use crate::log::{AppendError, Log};
-use crate::partition::LeaderCompaction;
+use crate::protocol::api::k01_fetch::{FetchResponse, ResponsePartition};
+use crate::protocol::api::k02_list_offsets as k02;
+use crate::protocol::codec::Records;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::split_batches;
 use crate::types::backoff::{self, Backoff};
 use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick, WallMs};
-use crate::wire::api::k01_fetch::{FetchResponse, ResponsePartition};
-use crate::wire::api::k02_list_offsets as k02;
-use crate::wire::codec::Records;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::split_batches;
 
 use super::Replicator;
 use super::session::{FetchLimits, FollowerSession, Key, PartitionFetch};
@@ -592,7 +592,7 @@ fn key(topic: crate::types::TopicId, index: i32) -> Option<Key> {
 }
 
 fn keys(response: &FetchResponse) -> Vec<Key> {
-    let of_topic = |topic: &crate::wire::api::k01_fetch::ResponseTopic| {
+    let of_topic = |topic: &crate::protocol::api::k01_fetch::ResponseTopic| {
         topic
             .partitions
             .iter()
@@ -689,10 +689,10 @@ fn apply_records(
 mod tests {
     use super::*;
     use crate::broker::Server;
+    use crate::broker::log::{LogConfig, ValidBatch};
+    use crate::broker::replica::{Acks, Assignment};
     use crate::broker::storage::TRANSACTIONS_TOPIC;
-    use crate::log::{LogConfig, ValidBatch};
-    use crate::replica::{Acks, Assignment};
-    use crate::wire::records::{BatchBuilder, BatchOptions};
+    use crate::protocol::records::{BatchBuilder, BatchOptions};
 
     /// The next fetch acknowledges the records. Without the flush, a power failure of all nodes
     /// would lose acknowledged records.

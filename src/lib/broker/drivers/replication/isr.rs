@@ -8,12 +8,12 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use tokio::time::Instant;
 
+use crate::broker::partition::isr_response_of;
+use crate::broker::replica::IsrResponse;
 use crate::broker::runtime::supervisor::joined;
 use crate::broker::storage::isr_proposals::IsrProposal;
 use crate::broker::storage::partition::PartitionSet;
 use crate::host::{self, JoinSet};
-use crate::partition::isr_response_of;
-use crate::replica::IsrResponse;
 use crate::types::{BrokerId, Clock as _, CollectMap as _};
 
 use super::Replicator;

@@ -1,5 +1,5 @@
 //! The replication driver: one fetcher per leader that this node follows, and one task that sends
-//! ISR changes to the controller. The rules are in [`crate::replica`].
+//! ISR changes to the controller. The rules are in [`crate::broker::replica`].
 
 mod clock;
 mod fetcher;

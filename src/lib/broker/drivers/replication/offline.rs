@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::controller::{Broker, ClusterImage, IsrChange};
+use crate::broker::controller::{Broker, ClusterImage, IsrChange};
 use crate::types::{PartitionIndex, TopicId, backoff};
 
 use super::Replicator;

@@ -10,15 +10,15 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::broker::log::{DamageReport, Log, PeerRead, RepairError, RepairStage};
 use crate::broker::runtime::supervisor::joined;
 use crate::broker::storage::partition::{Partition, PartitionSet};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::host::JoinSet;
-use crate::log::{DamageReport, Log, PeerRead, RepairError, RepairStage};
+use crate::protocol::api::k01_fetch::{FetchRequest, VERIFIED_READ};
+use crate::protocol::error::ErrorCode;
 use crate::types::{BrokerId, Clock as _, Offset};
-use crate::wire::api::k01_fetch::{FetchRequest, VERIFIED_READ};
-use crate::wire::error::ErrorCode;
 
 use super::Replicator;
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::broker::log::ScrubJob;
 use crate::broker::storage::partition::{Partition, PartitionSet};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::FileOperation;
 use crate::config::{self, Scope, Value};
-use crate::log::ScrubJob;
 use crate::types::{Clock as _, Offset};
 
 use super::Replicator;

@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::partition::CompactionReport;
-use crate::replica::FollowerFetch;
-use crate::types::{
-    BrokerEpoch, BrokerId, FetchOrder, LeaderEpoch, Offset, PartitionIndex, TopicId,
-};
-use crate::wire::api::k01_fetch::{
+use crate::broker::partition::CompactionReport;
+use crate::broker::replica::FollowerFetch;
+use crate::protocol::api::k01_fetch::{
     FetchRequest, FetchResponse, RequestForgottenTopicsData, RequestPartition, RequestReplicaState,
     RequestTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{
+    BrokerEpoch, BrokerId, FetchOrder, LeaderEpoch, Offset, PartitionIndex, TopicId,
+};
 
 /// Identifies a partition in a session.
 pub(super) type Key = (TopicId, PartitionIndex);

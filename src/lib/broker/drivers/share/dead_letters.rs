@@ -3,20 +3,20 @@
 
 use bytes::Bytes;
 
+use crate::broker::controller::{ClusterImage, Command, NewTopic, Reply, Resource, Topic};
+use crate::broker::coordinator::share::{Cause, DeadLetters};
 use crate::broker::drivers::coordinators::{AppendStatus, CommitError, CoordinatorLog};
+use crate::broker::log::validate;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::to_wire;
 use crate::config::TopicConfig;
 use crate::config::share::{DEAD_LETTERS_ENABLE, DeadLetterConfig};
-use crate::controller::{ClusterImage, Command, NewTopic, Reply, Resource, Topic};
-use crate::log::validate;
-use crate::share::{Cause, DeadLetters};
+use crate::protocol::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
+use crate::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
+use crate::protocol::codec::Records;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{BatchBuilder, BatchFull, BatchOptions, Header, Record};
 use crate::types::{BrokerId, Clock as _, PartitionIndex, WallMs};
-use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
-use crate::wire::codec::Records;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{BatchBuilder, BatchFull, BatchOptions, Header, Record};
 
 use super::ShareService;
 use super::scan::{Content, Source, decompress};

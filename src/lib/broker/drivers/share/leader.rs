@@ -8,6 +8,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, MissedTickBehavior};
 
+use crate::broker::coordinator::share::{
+    DeadLetters, PartitionId, ShareError, SharePartition, truncate,
+};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::partition::{Partition, PartitionOffsets};
@@ -15,10 +18,9 @@ use crate::broker::storage::watch::Waiter;
 use crate::broker::telemetry::incidents::Incident;
 use crate::config::share::{OffsetReset, ShareConfig};
 use crate::host;
-use crate::share::{DeadLetters, PartitionId, ShareError, SharePartition, truncate};
+use crate::protocol::api::k78_share_fetch::AcknowledgementBatch;
+use crate::protocol::api::k30004_share_state::{PartitionState, StateOperation};
 use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs, backoff};
-use crate::wire::api::k78_share_fetch::AcknowledgementBatch;
-use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
 
 use super::ShareService;
 use super::scan::Source;

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use crate::broker::coordinator::share::{PartitionId, SessionKey, ShareSessions};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::partition::Partition;
-use crate::share::{PartitionId, SessionKey, ShareSessions};
+use crate::protocol::api::k30004_share_state::{StateOperation, StateResult};
 use crate::types::{Clock as _, GroupId, LeaderEpoch, TopicId};
-use crate::wire::api::k30004_share_state::{StateOperation, StateResult};
 
 use super::coordinators::request_queues::RequestQueues;
 use super::groups::GroupService;

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
+use crate::broker::coordinator::share::{PartitionId, ShareError};
 use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::to_wire;
-use crate::share::{PartitionId, ShareError};
-use crate::types::{BrokerId, PartitionIndex};
-use crate::wire::api::Request;
-use crate::wire::api::k02_list_offsets::{ListOffsetsRequest, RequestPartition, RequestTopic};
-use crate::wire::api::k30004_share_state::{
+use crate::protocol::api::Request;
+use crate::protocol::api::k02_list_offsets::{ListOffsetsRequest, RequestPartition, RequestTopic};
+use crate::protocol::api::k30004_share_state::{
     PartitionState, ShareStateRequest, ShareStateResponse, StateOperation, StateResult,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, PartitionIndex};
 
 use super::ShareService;
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::broker::coordinator::share::{PartitionId, deliverable, is_archiving, lag};
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
-use crate::share::{PartitionId, deliverable, is_archiving, lag};
+use crate::protocol::api::k30004_share_state::{ShareStateRequest, StateReport};
+use crate::protocol::share_records::StateValue;
 use crate::types::{BrokerId, PartitionIndex};
-use crate::wire::api::k30004_share_state::{ShareStateRequest, StateReport};
-use crate::wire::share_records::StateValue;
 
 use super::ShareService;
 use super::remote::OPERATIONS_PER_REQUEST_MAX;

@@ -4,13 +4,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use crate::broker::log::{ReadError, ReadFrom};
+use crate::broker::partition::SpanParams;
 use crate::broker::storage::partition::{Partition, PartitionReadError};
-use crate::log::{ReadError, ReadFrom};
 use crate::os::FileSlice;
-use crate::partition::SpanParams;
+use crate::protocol::records::{BatchHeader, BatchView, DecompressedBatch, HEADER_LEN};
 use crate::types::LeaderEpoch;
 use crate::types::limits::UNCOMPRESSED_BYTES_MAX;
-use crate::wire::records::{BatchHeader, BatchView, DecompressedBatch, HEADER_LEN};
 
 /// How many bytes of aborted batches one read can skip.
 const READ_BYTES_MAX: usize = 1 << 20;

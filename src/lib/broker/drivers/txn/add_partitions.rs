@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
+use crate::broker::controller::ClusterImage;
+use crate::broker::coordinator::txn::{Producer, Protocol, TxnError, TxnRequest, TxnResponse};
+use crate::broker::peer::PeerConnectionClass;
 use crate::broker::to_wire;
-use crate::client::peer::PeerConnectionClass;
-use crate::controller::ClusterImage;
-use crate::txn::{Producer, Protocol, TxnError, TxnRequest, TxnResponse};
+use crate::protocol::api::k24_add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, RequestTopic, RequestTransaction, ResponseResultsByTransaction,
+};
+use crate::protocol::error::ErrorCode;
 use crate::types::{
     BrokerId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicPartition,
     TransactionalId, Uuid,
 };
-use crate::wire::api::k24_add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, RequestTopic, RequestTransaction, ResponseResultsByTransaction,
-};
-use crate::wire::error::ErrorCode;
 
 use super::TxnService;
 
@@ -207,8 +207,8 @@ fn code_of(response: &ResponseResultsByTransaction, tp: &TopicPartition) -> Opti
 mod tests {
     use super::*;
     use crate::broker::Server;
+    use crate::broker::coordinator::txn::InitParams;
     use crate::broker::error::Unavailable;
-    use crate::txn::InitParams;
 
     #[tokio::test]
     async fn only_partitions_that_can_receive_markers_are_added() {

@@ -9,6 +9,12 @@ use std::task::{Context, Waker};
 
 use tokio::sync::oneshot;
 
+use crate::broker::coordinator::txn::layout::{decode, encode};
+use crate::broker::coordinator::txn::restore::after_restore;
+use crate::broker::coordinator::txn::{
+    AppendFailure, AppendId, Effect, Event, Record, Reply, Ticket, Transactions, TxnMarkers,
+    TxnRequest,
+};
 use crate::broker::drivers::coordinators::{
     AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorRuntime, CoordinatorService,
     Coordinators, State, encode_batch,
@@ -17,12 +23,6 @@ use crate::broker::error::Unavailable;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
 use crate::broker::storage::partition::Written;
 use crate::broker::telemetry::incidents::Incident;
-use crate::txn::layout::{decode, encode};
-use crate::txn::restore::after_restore;
-use crate::txn::{
-    AppendFailure, AppendId, Effect, Event, Record, Reply, Ticket, Transactions, TxnMarkers,
-    TxnRequest,
-};
 use crate::types::{Clock as _, Tick, TransactionalId};
 
 use super::{TxnService, now, send_markers, txn_config};

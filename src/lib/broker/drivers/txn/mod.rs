@@ -1,5 +1,5 @@
 //! Runs the transaction coordinators of this node, and sends and writes transaction markers. The
-//! protocol rules are in [`crate::txn`].
+//! protocol rules are in [`crate::broker::coordinator::txn`].
 //!
 //! No coordinator lock is held while a marker is written.
 
@@ -11,18 +11,20 @@ mod write_markers;
 
 use std::sync::Arc;
 
+use crate::broker::coordinator::txn::{
+    Event, Now, Reply, Transactions, TxnCoordinatorConfig, TxnRequest,
+};
 use crate::broker::error::Unavailable;
+use crate::broker::peer::PeerConnectionClass;
 use crate::broker::state::peers::Peers;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
-use crate::client::peer::PeerConnectionClass;
 use crate::config::BrokerConfig;
-use crate::txn::{Event, Now, Reply, Transactions, TxnCoordinatorConfig, TxnRequest};
-use crate::types::{BrokerId, Clock as _, Tick, TransactionalId};
-use crate::wire::api::Request;
-use crate::wire::api::k24_add_partitions_to_txn::{
+use crate::protocol::api::Request;
+use crate::protocol::api::k24_add_partitions_to_txn::{
     RequestTransaction, ResponseResultsByTransaction,
 };
-use crate::wire::api::k27_write_txn_markers::{RequestMarker, ResponseMarker};
+use crate::protocol::api::k27_write_txn_markers::{RequestMarker, ResponseMarker};
+use crate::types::{BrokerId, Clock as _, Tick, TransactionalId};
 
 use super::coordinators::request_queues::RequestQueues;
 use super::coordinators::{CoordinatorRuntime, Coordinators};

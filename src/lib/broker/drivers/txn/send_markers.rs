@@ -4,17 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
+use crate::broker::controller::ClusterImage;
+use crate::broker::coordinator::txn::{Event, Protocol, TxnMarkers, TxnResult};
 use crate::broker::drivers::coordinators::{Coordinator, CoordinatorLog};
-use crate::client::peer::PeerConnectionClass;
-use crate::controller::ClusterImage;
+use crate::broker::peer::PeerConnectionClass;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::txn::{Event, Protocol, TxnMarkers, TxnResult};
-use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, backoff};
-use crate::wire::api::k27_write_txn_markers::{
+use crate::protocol::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic, ResponseMarker, WriteTxnMarkersRequest,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition, backoff};
 
 use super::TxnService;
 

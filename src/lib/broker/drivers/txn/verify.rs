@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use crate::broker::log::TxnProof;
 use crate::broker::storage::partition::Partition;
 use crate::broker::to_wire;
-use crate::log::TxnProof;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::ProducerStamp;
 use crate::types::Clock as _;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::ProducerStamp;
 
 use super::{InTxn, TxnService};
 

@@ -6,18 +6,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 
+use crate::broker::log::{EndTxn, ValidBatch};
+use crate::broker::replica::Acks;
 use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::storage::flushes::FlushHandle;
 use crate::broker::storage::partition::{Partition, Written};
 use crate::broker::to_wire;
-use crate::log::{EndTxn, ValidBatch};
-use crate::replica::Acks;
-use crate::types::{Clock as _, LeaderEpoch, Tick, TopicId, Uuid};
-use crate::wire::api::k27_write_txn_markers::{
+use crate::protocol::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::{Clock as _, LeaderEpoch, Tick, TopicId, Uuid};
 
 use super::TxnService;
 

@@ -254,7 +254,7 @@ mod tests {
 
     use super::*;
     use crate::os::LogFile;
-    use crate::wire::codec::Gap;
+    use crate::protocol::codec::Gap;
 
     #[cfg(all(target_os = "linux", not(feature = "portable")))]
     #[test]

@@ -1,7 +1,7 @@
 //! SASL authentication of a client connection, and re-authentication (KIP-368).
 //!
 //! Until it has authenticated, a client may send only ApiVersions, SaslHandshake and
-//! SaslAuthenticate. The mechanisms themselves are in [`crate::access`].
+//! SaslAuthenticate. The mechanisms themselves are in [`crate::security`].
 
 use std::io;
 use std::sync::Arc;
@@ -12,8 +12,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 
-use crate::access::jwt::parse_bearer_message;
-use crate::access::{Login, LoginStep, ScramError};
 use crate::broker::api::coalescer::WriteCoalescer;
 use crate::broker::api::context::Context;
 use crate::broker::api::dispatch::{self, Interception};
@@ -25,13 +23,17 @@ use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::CloseReason;
 use crate::client::LoginMechanism;
 use crate::host;
+use crate::protocol::api::ApiKey;
+use crate::protocol::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use crate::protocol::api::k36_sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use crate::protocol::codec::{Reader, Wire};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::header::RequestHeader;
+use crate::security::jwt::parse_bearer_message;
+use crate::security::{Login, LoginStep, ScramError};
 use crate::types::limits;
-use crate::wire::api::ApiKey;
-use crate::wire::api::k17_sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use crate::wire::api::k36_sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use crate::wire::codec::{Reader, Wire};
-use crate::wire::error::ErrorCode;
-use crate::wire::header::RequestHeader;
 
 use super::idle_timer::IdleTimer;
 use super::inbox::receive_reserved;

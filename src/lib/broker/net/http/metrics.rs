@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::broker::api::node::Node;
+use crate::broker::controller::ClusterImage;
+use crate::broker::coordinator::group::Groups;
+use crate::broker::log::{Log, RepairStage};
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
-use crate::controller::ClusterImage;
-use crate::group::Groups;
-use crate::log::{Log, RepairStage};
+use crate::protocol::api::ApiKey;
 use crate::types::TopicPartition;
-use crate::wire::api::ApiKey;
 
 /// Renders all metrics of a node.
 pub fn page(node: &Arc<Node>) -> String {

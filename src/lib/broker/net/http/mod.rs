@@ -20,15 +20,15 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::accept::AcceptLoop;
 use crate::broker::api::node::Node;
+use crate::broker::controller::{Broker, ClusterImage};
+use crate::broker::log::{Log, RepairStage};
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::storage::disk::DiskState;
 use crate::broker::storage::partition::PartitionSet;
-use crate::controller::{Broker, ClusterImage};
 use crate::host;
 use crate::host::net::TcpStream;
-use crate::log::{Log, RepairStage};
+use crate::net::accept::AcceptLoop;
 use crate::os::Acceptor;
 use crate::types::limits;
 

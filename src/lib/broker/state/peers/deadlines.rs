@@ -7,12 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::broker::peer::{PeerConnection, PeerConnectionClass};
 use crate::broker::telemetry::incidents::Incident;
-use crate::client::peer::{PeerConnection, PeerConnectionClass};
 use crate::config::{BrokerConfig, Settings};
 #[cfg(test)]
 use crate::host::simulated::probes::{Branch, PlantedBug};
-use crate::wire::api::k18_api_versions::ApiVersionsRequest;
+use crate::protocol::api::k18_api_versions::ApiVersionsRequest;
 
 use super::{LinkKey, PING_VERSION, Peers};
 

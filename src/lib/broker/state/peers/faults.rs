@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::broker::peer::{Fault, FaultGate};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::client::peer::{Fault, FaultGate};
+use crate::protocol::api::k30003_faults::FaultsRequest;
 use crate::types::BrokerId;
-use crate::wire::api::k30003_faults::FaultsRequest;
 
 /// The injected network faults of one node.
 pub struct Faults {

@@ -24,19 +24,19 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
 
-use crate::broker::runtime::lock::MutexExt as _;
-use crate::broker::runtime::peer_clocks::PeerClocks;
-use crate::broker::runtime::supervisor::spawn_isolated;
-use crate::client::peer::{
+use crate::broker::peer::{
     FaultGate, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
     Secret, connect_to,
 };
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::runtime::peer_clocks::PeerClocks;
+use crate::broker::runtime::supervisor::spawn_isolated;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
+use crate::protocol::api::k18_api_versions::ApiVersionsRequest;
+use crate::protocol::api::{ApiKey, Request};
 use crate::types::{BrokerId, Uuid, backoff};
-use crate::wire::api::k18_api_versions::ApiVersionsRequest;
-use crate::wire::api::{ApiKey, Request};
 
 /// The connect timeout for a request to a node that may be down.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

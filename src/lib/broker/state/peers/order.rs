@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::broker::runtime::lock::MutexExt as _;
+use crate::protocol::api::ApiKey;
 use crate::types::BrokerId;
-use crate::wire::api::ApiKey;
 
 /// The position of an inter-broker connection in the order in which the listener accepted them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,9 +5,9 @@
 
 use tokio::sync::watch;
 
-use crate::client::peer::{HandshakeConfig, PeerConnectionClass, PeerError, connect_to};
+use crate::broker::peer::{HandshakeConfig, PeerConnectionClass, PeerError, connect_to};
+use crate::protocol::api::Request;
 use crate::types::{BrokerId, Uuid};
-use crate::wire::api::Request;
 
 use super::security::Destination;
 use super::{IncomingPeer, Peers};

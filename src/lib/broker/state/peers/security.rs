@@ -8,18 +8,18 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConnection;
 
-use crate::access::Authorizer;
 use crate::broker::config::ServerConfig;
 use crate::broker::config::inter_broker::{TlsMode, key_requesting_tls};
 use crate::broker::config::listeners::inter_broker_settings;
-use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
-use crate::broker::telemetry::notices::{Notice, Notices};
-use crate::client::peer::{
+use crate::broker::peer::{
     self, AcceptOptions, AcceptedPeer, FaultGate, HandshakeConfig, PeerConnection,
     PeerConnectionClass, PeerError, PeerInfo,
 };
-use crate::client::security::{connect_tls_with, invalid_input};
+use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
+use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::host::net::TcpStream;
+use crate::security::Authorizer;
+use crate::security::tls::{connect_tls_with, invalid_input};
 use crate::types::BrokerId;
 
 use super::IncomingPeer;

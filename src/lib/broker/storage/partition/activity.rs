@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
+use crate::broker::partition::{Driver, Observer as _};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::partition::{Driver, Observer as _};
 use crate::types::{BrokerId, Offset, Tick, WallMs};
 
 use super::{BrokerObserver, Partition};

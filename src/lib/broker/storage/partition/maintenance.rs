@@ -1,9 +1,9 @@
 //! Runs a partition's flush, retention and compaction jobs. The lock is held to plan a job and to
 //! apply its result, never while it runs.
 
+use crate::broker::log::{FlushJob, Housekeeping, Log, LogError, Removal};
+use crate::broker::partition::{AppendJobs, CompactionTrigger, Holdback};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::log::{FlushJob, Housekeeping, Log, LogError, Removal};
-use crate::partition::{AppendJobs, CompactionTrigger, Holdback};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
 use super::Partition;

@@ -6,8 +6,8 @@ use std::io;
 
 use bytes::Bytes;
 
-use crate::controller::IsrChange;
-use crate::log::{Log, LogError, PeerRead, ReadError, ReadFrom, RepairError, RepairSource};
+use crate::broker::controller::IsrChange;
+use crate::broker::log::{Log, LogError, PeerRead, ReadError, ReadFrom, RepairError, RepairSource};
 use crate::types::{BrokerId, Offset, WallMs};
 
 use super::{Partition, PartitionReadError};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-use crate::log::{JournalFrame, LogError, SyncPlan, SyncPoint};
-use crate::partition::Driver;
+use crate::broker::log::{JournalFrame, LogError, SyncPlan, SyncPoint};
+use crate::broker::partition::Driver;
 use crate::types::{Offset, Tick, WallMs};
 
 use super::{BrokerObserver, Partition, SyncQueue};

@@ -7,8 +7,8 @@ use futures_util::FutureExt as _;
 
 use super::super::watch::Waiter;
 use super::*;
-use crate::log::tests::{CLEAN, DIED, NOW, batch, config, epoch, offset, open};
-use crate::replica::{LogOffsets, ReplicaConfig};
+use crate::broker::log::tests::{CLEAN, DIED, NOW, batch, config, epoch, offset, open};
+use crate::broker::replica::{LogOffsets, ReplicaConfig};
 
 const TICK: Tick = Tick::from_ms(0);
 

@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
+use crate::broker::log::{Checkpoint, DataDir, DataDirError, Offsets, Shutdown};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::partition::{Activity, PartitionSet, ReplicaOffsets};
 use crate::broker::telemetry::notices::{Notice, Notices};
-use crate::log::{Checkpoint, DataDir, DataDirError, Offsets, Shutdown};
 use crate::os::is_disk_full;
 use crate::types::{Offset, TopicName, TopicPartition};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::broker::error::PartitionsError;
+use crate::broker::log::{DataDirError, Journal, Log, Shutdown};
 use crate::broker::storage::partition::SyncQueue;
-use crate::log::{DataDirError, Journal, Log, Shutdown};
 use crate::types::{Offset, TopicPartition};
 
 use super::Partitions;

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use crate::broker::log::LogError;
+use crate::broker::partition::{CompactionTrigger, Holdback};
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::notices::FileOperation;
-use crate::log::LogError;
-use crate::partition::{CompactionTrigger, Holdback};
 use crate::types::{Clock, Offset, TopicPartition};
 
 use super::{Partition, Partitions};
@@ -134,7 +134,7 @@ impl Partitions {
     fn delete_segments(
         &self,
         partition: &Partition,
-        mut removal: crate::log::Removal,
+        mut removal: crate::broker::log::Removal,
         clock: &dyn Clock,
         retention: bool,
     ) {

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
 
-use crate::log::{DataDir, Offsets};
+use crate::broker::log::{DataDir, Offsets};
 use crate::os::sync_dir;
 use crate::types::{Offset, TopicPartition};
 

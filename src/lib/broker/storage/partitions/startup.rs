@@ -5,13 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::broker::controller::ClusterImage;
 use crate::broker::error::PartitionsError;
-use crate::broker::runtime::lock::MutexExt as _;
-use crate::broker::telemetry::notices::{FileOperation, Notice};
-use crate::controller::ClusterImage;
-use crate::log::{
+use crate::broker::log::{
     Checkpoint, DataDirError, FoundPartition, Log, LogError, Removal, Shutdown, set_stray_aside,
 };
+use crate::broker::runtime::lock::MutexExt as _;
+use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::types::files::DIVERGED_QUORUM;
 use crate::types::{BrokerId, Clock, Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
@@ -262,7 +262,7 @@ impl Deletions {
 #[derive(Debug, Default)]
 pub struct IncompleteLogs {
     /// Logs that have lost committed records. See
-    /// [`LogCondition::Short`](crate::controller::LogCondition::Short).
+    /// [`LogCondition::Short`](crate::broker::controller::LogCondition::Short).
     pub short: Vec<(TopicId, PartitionIndex)>,
 }
 
@@ -345,9 +345,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::broker::controller::{Partition, Record};
+    use crate::broker::log::DataDir;
     use crate::config::{Layers, Settings};
-    use crate::controller::{Partition, Record};
-    use crate::log::DataDir;
     use crate::types::SystemClock;
 
     #[test]

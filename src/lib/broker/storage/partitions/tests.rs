@@ -1,12 +1,12 @@
 //! Tests of the partition table across topic deletion, re-creation, restarts and crashes.
 
+use crate::broker::controller::Record;
 use crate::broker::drivers::coordinators::CoordinatorLog;
+use crate::broker::log::{EndTxn, ValidBatch};
+use crate::broker::replica::Acks;
 use crate::broker::storage::partition::{FetcherAction, LeaderFetchResult};
-use crate::controller::Record;
-use crate::log::{EndTxn, ValidBatch};
-use crate::replica::Acks;
+use crate::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp};
 use crate::types::{LeaderEpoch, SystemClock, Uuid};
-use crate::wire::records::{BatchBuilder, BatchOptions, ProducerStamp};
 
 use super::*;
 

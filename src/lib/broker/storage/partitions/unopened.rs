@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::broker::controller::ClusterImage;
+use crate::broker::log::Removal;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::capacity::open_replicas_max;
 use crate::broker::telemetry::notices::FileOperation;
-use crate::controller::ClusterImage;
-use crate::log::Removal;
 use crate::types::{OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::checkpoints::{CheckpointedOffsets, DirectoryScan};

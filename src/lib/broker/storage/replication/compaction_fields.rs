@@ -5,9 +5,9 @@
 //! [`CompactionReport`]. The response's `snapshot_id` has the removal offset in `end_offset` and
 //! flags in `epoch`.
 
-use crate::partition::{CompactionReport, LeaderCompaction};
+use crate::broker::partition::{CompactionReport, LeaderCompaction};
+use crate::protocol::api::k01_fetch::ResponseSnapshotId;
 use crate::types::{Offset, Uuid};
-use crate::wire::api::k01_fetch::ResponseSnapshotId;
 
 const IS_CLEAN: i32 = 1;
 const MUST_COMPACT: i32 = 2;

@@ -4,10 +4,10 @@ use super::*;
 use crate::client::consumer::preferred_replica::FOLLOWER_TIMEOUT;
 use crate::client::fake::FakeBroker;
 use crate::client::{BrokerInfo, ClientConfig, Event, PartitionInfo, TopicInfo};
+use crate::protocol::api::k01_fetch::ResponseTopic;
+use crate::protocol::codec::Records;
+use crate::protocol::records::{BatchBuilder, BatchMut, BatchOptions};
 use crate::types::WallMs;
-use crate::wire::api::k01_fetch::ResponseTopic;
-use crate::wire::codec::Records;
-use crate::wire::records::{BatchBuilder, BatchMut, BatchOptions};
 
 /// Creates a fetcher with one partition, and returns the fetch that it would have sent to a broker.
 fn setup() -> (Fetcher, BrokerId, BTreeMap<TopicPartition, PartitionFetch>) {

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::client::Assignor;
+use crate::protocol::codec::{DecodeError, Reader, Version, Wire, Writer};
+use crate::protocol::consumer_protocol::{Subscription, get_partitions, put_partitions};
 use crate::types::{CollectMap as _, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
-use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer};
-use crate::wire::consumer_protocol::{Subscription, get_partitions, put_partitions};
 
 const V0: Version = Version { number: 0, flexible: false };
 

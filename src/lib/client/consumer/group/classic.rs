@@ -16,16 +16,16 @@ use super::{Interrupt, Protocol};
 use crate::client::consumer::millis;
 use crate::client::{Assignor, ClientError, ConnectionSlot, Target, Topics};
 use crate::host::{self, Instant};
-use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
-use crate::wire::api::Request;
-use crate::wire::api::k03_metadata::MetadataRequest;
-use crate::wire::api::k11_join_group::{
+use crate::protocol::api::Request;
+use crate::protocol::api::k03_metadata::MetadataRequest;
+use crate::protocol::api::k11_join_group::{
     JoinGroupRequest, JoinGroupResponse, RequestProtocol, ResponseMember,
 };
-use crate::wire::api::k12_heartbeat::HeartbeatRequest;
-use crate::wire::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
-use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
-use crate::wire::error::ErrorCode;
+use crate::protocol::api::k12_heartbeat::HeartbeatRequest;
+use crate::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
+use crate::protocol::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
+use crate::protocol::error::ErrorCode;
+use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 
 /// After this many heartbeats without a rebalance, no other member is still revoking partitions for
 /// this one.
@@ -522,7 +522,7 @@ mod tests {
     use crate::client::consumer::rate_limit::ROUND_MIN;
     use crate::client::consumer::{Event, group};
     use crate::client::fake::{FakeBroker, Script};
-    use crate::wire::api::ApiKey;
+    use crate::protocol::api::ApiKey;
 
     /// A timeout that only a failing test reaches.
     const LONG: Duration = Duration::from_secs(60);

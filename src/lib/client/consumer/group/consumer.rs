@@ -14,13 +14,13 @@ use super::{Interrupt, Protocol, is_fenced, random_member_id};
 use crate::client::consumer::millis;
 use crate::client::{ClientError, ConnectionClass, Target};
 use crate::host::Instant;
-use crate::types::backoff::Backoff;
-use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
-use crate::wire::api::k68_consumer_group_heartbeat::{
+use crate::protocol::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
     ResponseTopicPartition,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::backoff::Backoff;
+use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// The feature that [`ClientError::Unsupported`] names if a broker supports only classic groups.
 pub const CONSUMER_PROTOCOL: &str = "the consumer group protocol (KIP-848)";
@@ -346,7 +346,7 @@ mod tests {
     use crate::client::consumer::{Event, group};
     use crate::client::fake::{FakeBroker, Script};
     use crate::client::{GroupProtocol, Topics};
-    use crate::wire::api::ApiKey;
+    use crate::protocol::api::ApiKey;
 
     async fn protocol(script: Script) -> (ConsumerProtocol, Arc<FakeBroker>) {
         let broker = FakeBroker::start(script).await;

@@ -3,8 +3,8 @@
 use crate::client::admin::Membership;
 use crate::client::consumer::state::Shared;
 use crate::client::{Client, ClientError, GroupProtocol};
-use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
-use crate::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use crate::protocol::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
+use crate::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 const LEAVE_EPOCH: i32 = -1;
 const STATIC_LEAVE_EPOCH: i32 = -2;

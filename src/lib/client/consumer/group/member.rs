@@ -249,7 +249,7 @@ impl Subscribed {
 mod tests {
     use super::*;
     use crate::client::fake::FakeBroker;
-    use crate::wire::api::ApiKey;
+    use crate::protocol::api::ApiKey;
 
     impl Member {
         /// A member of group `g` without topics.

@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::PartitionKey;
 use crate::client::{ClientError, ConsumerRecord, Fetched};
+use crate::protocol::api::k78_share_fetch::AcquiredRecords;
+use crate::protocol::records::split_batches;
 use crate::types::{BrokerId, Offset, TopicPartition};
-use crate::wire::api::k78_share_fetch::AcquiredRecords;
-use crate::wire::records::split_batches;
 
 /// One delivery of a record, to pass to
 /// [`ShareConsumer::acknowledge`](super::ShareConsumer::acknowledge).

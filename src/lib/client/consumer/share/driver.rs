@@ -10,8 +10,8 @@ use super::Shared;
 use super::session::{Request, Response};
 use crate::client::{Client, ClientError, Connection, ErrorCode, Topics, lock};
 use crate::host::{self, Instant};
+use crate::protocol::api::k78_share_fetch::ShareFetchRequest;
 use crate::types::BrokerId;
-use crate::wire::api::k78_share_fetch::ShareFetchRequest;
 
 /// The first ShareFetch version with record limits (KIP-1206) and lock renewal (KIP-1222).
 const VERSION_MIN: i16 = 2;

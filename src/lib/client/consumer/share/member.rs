@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::Shared;
 use crate::client::consumer::group::{Interrupt, Protocol, is_fenced};
 use crate::client::{ClientError, CoordinatorKey, ErrorCode, Target};
+use crate::protocol::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 use crate::types::backoff::Backoff;
-use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;

@@ -7,12 +7,14 @@ use super::acquired::Origin;
 use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent, ShareRecords};
 use crate::client::{ClientError, ErrorCode};
 use crate::host::Instant;
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicPartition};
-use crate::wire::api::k78_share_fetch::{
+use crate::protocol::api::k78_share_fetch::{
     AcknowledgementBatch, RequestForgottenTopic, RequestPartition, RequestTopic, ResponsePartition,
     ShareFetchRequest, ShareFetchResponse,
 };
-use crate::wire::api::k79_share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use crate::protocol::api::k79_share_acknowledge::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicPartition};
 
 const OPEN_EPOCH: i32 = 0;
 const CLOSE_EPOCH: i32 = -1;

@@ -8,9 +8,9 @@ use super::session::{InFlight, Request, Response, Session};
 use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent};
 use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
 use crate::host::Instant;
+use crate::protocol::api::k78_share_fetch::ShareFetchRequest;
+use crate::protocol::api::k79_share_acknowledge::ShareAcknowledgeRequest;
 use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicName};
-use crate::wire::api::k78_share_fetch::ShareFetchRequest;
-use crate::wire::api::k79_share_acknowledge::ShareAcknowledgeRequest;
 
 /// A waiting fetch delays its session's acknowledgements and reserves part of the record limit, so
 /// it must be short.

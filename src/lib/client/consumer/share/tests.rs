@@ -9,12 +9,12 @@ use super::state::State;
 use super::{ShareDelivery, ShareEvent};
 use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
 use crate::host::Instant;
-use crate::types::{BrokerId, TopicName, Uuid};
-use crate::wire::api::{
+use crate::protocol::api::{
     k03_metadata as metadata, k78_share_fetch as fetch, k79_share_acknowledge as acknowledge,
 };
-use crate::wire::codec::Records;
-use crate::wire::records::{BatchBuilder, BatchOptions};
+use crate::protocol::codec::Records;
+use crate::protocol::records::{BatchBuilder, BatchOptions};
+use crate::types::{BrokerId, TopicName, Uuid};
 
 /// A consumer of one topic in which broker N leads partition N. Locks last 30 s.
 struct Script {

@@ -10,9 +10,9 @@ use std::sync::Mutex;
 use super::tests::{id, later, push, response_with, sender};
 use super::*;
 use crate::client::producer::batch::visit;
-use crate::wire::api::k00_produce::ResponseRecordError;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::BatchView;
+use crate::protocol::api::k00_produce::ResponseRecordError;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::BatchView;
 
 /// The number of batches in which a broker detects duplicates (Kafka's `ProducerStateEntry`), and
 /// the in-flight limit.

@@ -7,11 +7,11 @@ use crate::client::fake::FakeBroker;
 use crate::client::producer::NewRecord;
 use crate::client::producer::accumulator::{PartitionQueue, WriterState};
 use crate::client::{BrokerInfo, ClientConfig, PartitionInfo, TopicInfo};
-use crate::types::PartitionIndex;
-use crate::wire::api::k00_produce::{
+use crate::protocol::api::k00_produce::{
     ResponsePartitionResponse, ResponseRecordError, ResponseTopic,
 };
-use crate::wire::error::ErrorCode;
+use crate::protocol::error::ErrorCode;
+use crate::types::PartitionIndex;
 
 pub(super) fn id(number: i32) -> BrokerId {
     BrokerId::new(number).expect("valid")

@@ -11,12 +11,12 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{AwsConfig, variable};
-use crate::access::Password;
 use crate::client::sasl::cache::Secret;
 use crate::client::sasl::command::{Invocation, SecretCommand};
 use crate::client::sasl::error::no_token;
 use crate::client::{ClientError, CredentialFailure, CredentialSource};
 use crate::config::text;
+use crate::security::Password;
 
 /// In a profile with one of these settings, the keys are not the identity to use.
 const DELEGATING_SETTINGS: [&str; 3] = ["role_arn", "sso_session", "sso_start_url"];

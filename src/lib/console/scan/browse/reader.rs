@@ -15,10 +15,10 @@ use crate::console::error::{PageError, Result};
 use crate::console::scan::decode::Decoder;
 use crate::console::scan::formats::Formats;
 use crate::console::scan::{Output, Scanner, is_selection};
-use crate::toolkit::backward_search::{Order, Page};
-use crate::toolkit::format::offset_expr::OffsetExpr;
-use crate::toolkit::offsets::{self, Watermarks};
-use crate::toolkit::range_reader::Ranges;
+use crate::records::offset_expr::OffsetExpr;
+use crate::tools::offsets::{self, Watermarks};
+use crate::tools::read::backward_search::{Order, Page};
+use crate::tools::read::range_reader::Ranges;
 use crate::types::{CollectMap as _, TopicId, TopicPartition};
 
 /// The most records that one request returns.

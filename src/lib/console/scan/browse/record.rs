@@ -2,8 +2,8 @@
 
 use crate::console::payload::{self, Style};
 use crate::console::scan::formats::Formats;
-use crate::toolkit::format::json;
-use crate::toolkit::format::record::RecordView;
+use crate::records::json;
+use crate::records::record::RecordView;
 use crate::types::visible;
 
 /// The limit on what is kept of a key, of a value, and of all headers together.

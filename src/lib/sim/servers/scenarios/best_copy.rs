@@ -6,13 +6,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::host::simulated::Machine;
+use crate::protocol::api::k21_delete_records as k21;
+use crate::protocol::error::ErrorCode;
 use crate::sim::servers::nodes::{Shutdown, data_dir};
 use crate::sim::servers::plan::{Plan, id_of};
 use crate::sim::servers::run::{start, wait_until_healthy};
 use crate::sim::servers::world::World;
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
-use crate::wire::api::k21_delete_records as k21;
-use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, NO_TIMEOUT_MS, RawClient};
 use super::steps::{

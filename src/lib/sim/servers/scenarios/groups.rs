@@ -6,15 +6,17 @@ use tokio::time::Instant;
 
 use crate::host;
 use crate::host::simulated::Machine;
+use crate::protocol::api::k09_offset_fetch::OffsetFetchRequest;
+use crate::protocol::api::k12_heartbeat::HeartbeatRequest;
+use crate::protocol::api::k15_describe_groups::DescribeGroupsRequest;
+use crate::protocol::api::{
+    k08_offset_commit as k08, k11_join_group as k11, k14_sync_group as k14,
+};
+use crate::protocol::error::ErrorCode;
 use crate::sim::servers::nodes::Shutdown;
 use crate::sim::servers::plan::Plan;
 use crate::sim::servers::run::start;
 use crate::sim::servers::world::World;
-use crate::wire::api::k09_offset_fetch::OffsetFetchRequest;
-use crate::wire::api::k12_heartbeat::HeartbeatRequest;
-use crate::wire::api::k15_describe_groups::DescribeGroupsRequest;
-use crate::wire::api::{k08_offset_commit as k08, k11_join_group as k11, k14_sync_group as k14};
-use crate::wire::error::ErrorCode;
 
 use super::check;
 use super::requests::{GROUP_KEY, NO_TIMEOUT_MS, RawClient};

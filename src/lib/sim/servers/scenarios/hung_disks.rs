@@ -6,13 +6,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::host::simulated::Machine;
+use crate::protocol::api::k19_create_topics as k19;
+use crate::protocol::api::k60_describe_cluster::DescribeClusterRequest;
+use crate::protocol::error::ErrorCode;
 use crate::sim::servers::nodes::Shutdown;
 use crate::sim::servers::plan::{Plan, id_of, machine_of};
 use crate::sim::servers::run::{start, wait_until_healthy};
 use crate::sim::servers::world::World;
-use crate::wire::api::k19_create_topics as k19;
-use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
-use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, NO_TIMEOUT_MS, RawClient};
 use super::steps::{

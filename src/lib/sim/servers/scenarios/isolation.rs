@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::client::peer::PeerError;
-use crate::log::LogConfig;
+use crate::broker::log::LogConfig;
+use crate::broker::peer::PeerError;
+use crate::protocol::api::k03_metadata::MetadataRequest;
+use crate::protocol::api::k19_create_topics as k19;
+use crate::protocol::error::ErrorCode;
 use crate::sim::servers::nodes::Shutdown;
 use crate::sim::servers::plan::{id_of, shuffled};
 use crate::sim::servers::run::{start, wait_until_healthy};
 use crate::sim::servers::world::World;
-use crate::wire::api::k03_metadata::MetadataRequest;
-use crate::wire::api::k19_create_topics as k19;
-use crate::wire::error::ErrorCode;
 
 use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient};
 use super::steps::{

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::host::simulated::Machine;
+use crate::protocol::error::ErrorCode;
 use crate::sim::servers::nodes::Shutdown;
 use crate::sim::servers::plan::{id_of, shuffled};
 use crate::sim::servers::run::start;
 use crate::sim::servers::world::World;
-use crate::wire::error::ErrorCode;
 
 use super::check;
 use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient};

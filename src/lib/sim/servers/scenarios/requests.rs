@@ -6,16 +6,18 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::time::timeout;
 
-use crate::client::peer::{FaultGate, PeerConnection, PeerError};
+use crate::broker::peer::{FaultGate, PeerConnection, PeerError};
 use crate::host;
 use crate::host::net::TcpStream;
 use crate::host::simulated::Machine;
+use crate::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use crate::protocol::api::{
+    Request, k00_produce as k00, k01_fetch as k01, k02_list_offsets as k02,
+};
+use crate::protocol::codec::{Records, Wire as _};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{BatchBuilder, BatchOptions, split_batches};
 use crate::sim::servers::plan::{CLIENT_PORT, id_of};
-use crate::wire::api::k10_find_coordinator::FindCoordinatorRequest;
-use crate::wire::api::{Request, k00_produce as k00, k01_fetch as k01, k02_list_offsets as k02};
-use crate::wire::codec::{Records, Wire as _};
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
 
 use super::steps::{Attempts, TOPIC, WAIT_TIMEOUT};
 

@@ -8,22 +8,22 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::broker::Node;
+use crate::broker::controller::Resource;
+use crate::broker::peer::{PeerConnectionClass, PeerError};
 use crate::client::ConfigResource;
-use crate::client::peer::{PeerConnectionClass, PeerError};
-use crate::controller::Resource;
 use crate::host::simulated::Machine;
 use crate::host::simulated::network::{self, SocketId};
-use crate::sim::servers::plan::{Plan, id_of};
-use crate::sim::servers::run::start;
-use crate::wire::api::k18_api_versions::ApiVersionsRequest;
-use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use crate::wire::api::k26_end_txn::EndTxnRequest;
-use crate::wire::api::{
+use crate::protocol::api::k18_api_versions::ApiVersionsRequest;
+use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use crate::protocol::api::k26_end_txn::EndTxnRequest;
+use crate::protocol::api::{
     k24_add_partitions_to_txn as k24, k44_incremental_alter_configs as k44,
     k61_describe_producers as k61,
 };
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use crate::sim::servers::plan::{Plan, id_of};
+use crate::sim::servers::run::start;
 
 use super::requests::{
     ACKS_ALL, NO_TIMEOUT_MS, RawClient, TRANSACTION_KEY, now_ms, produce_request,

@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join3;
 use tokio::time::sleep;
 
+use crate::broker::log::LogConfig;
 use crate::host::simulated::Machine;
-use crate::log::LogConfig;
+use crate::protocol::error::ErrorCode;
+use crate::protocol::records::{BatchBuilder, BatchOptions};
 use crate::sim::servers::plan::Plan;
 use crate::sim::servers::run::start;
 use crate::sim::servers::world::World;
-use crate::wire::error::ErrorCode;
-use crate::wire::records::{BatchBuilder, BatchOptions};
 
 use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient, now_ms, produce_request};
 use super::steps::{MARGIN, create_known_topic, node, replica, short_session, until};

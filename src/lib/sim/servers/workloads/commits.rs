@@ -11,15 +11,15 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use tokio::time::{sleep, timeout};
 
-use crate::client::peer::{FaultGate, PeerConnection};
+use crate::broker::peer::{FaultGate, PeerConnection};
 use crate::client::{CommittedOffset, GROUPS_TOPIC};
 use crate::host::net::TcpStream;
 use crate::host::simulated::{Machine, probes};
+use crate::protocol::api::k09_offset_fetch::OffsetFetchRequest;
 use crate::sim::report::Invariant;
 use crate::sim::servers::plan::{CLIENT_PORT, OFFSETS_PARTITIONS_COUNT, id_of, millis};
 use crate::sim::servers::world::{Phase, World, retry};
 use crate::types::{Offset, PartitionIndex};
-use crate::wire::api::k09_offset_fetch::OffsetFetchRequest;
 
 use super::{EVENTS, on_own_machine, partitions_of, read_commits};
 

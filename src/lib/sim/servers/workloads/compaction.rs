@@ -8,11 +8,11 @@ use tokio::time::sleep;
 
 use crate::client::{NewRecord, Producer};
 use crate::host::simulated::probes::Branch;
+use crate::protocol::records::BatchView;
 use crate::sim::report::Invariant;
 use crate::sim::servers::convergence::{Batches, replicas_of};
 use crate::sim::servers::plan::{chance, choose, millis, number};
 use crate::sim::servers::world::{Phase, World, retry};
-use crate::wire::records::BatchView;
 
 use super::{on_own_machine, text_of, topic_name};
 

@@ -10,7 +10,7 @@ use klog::cluster::{
     Change, ClusterState, CommandOutcome, Died, Home, Process, Service, ShutdownSignal,
     ShutdownSignals, Watch,
 };
-use klog::toolkit::properties;
+use klog::config::properties;
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::mpsc;

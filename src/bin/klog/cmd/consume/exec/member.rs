@@ -14,7 +14,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use klog::client::{Consumer, ConsumerConfig, Event};
-use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
+use klog::tools::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition};
 
 use super::jobs::Joined;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klog::client::ClientError;
-use klog::toolkit::format::terminal::Rendering;
+use klog::records::terminal::Rendering;
 use klog::types::TopicName;
 use klog::types::backoff::Backoff;
 

@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::{ExitStatus, Stdio};
 
 use anyhow::Context as _;
-use klog::toolkit::format::record::RecordView;
+use klog::records::record::RecordView;
 use klog::types::{CollectMap as _, Offset, TopicPartition};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};

@@ -7,9 +7,9 @@ use klog::client::{
     Admin, AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigSource, ErrorCode,
     GroupKind, Isolation, try_concurrently,
 };
-use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
-use klog::toolkit::groups::GroupState;
-use klog::toolkit::offsets::{self, Watermarks};
+use klog::records::offset_expr::{OffsetExpr, OffsetRange};
+use klog::tools::admin::groups::GroupState;
+use klog::tools::offsets::{self, Watermarks};
 use klog::types::TopicName;
 
 use super::config::{ISOLATION_CONFIG, READ_COMMITTED, fetch_entries};

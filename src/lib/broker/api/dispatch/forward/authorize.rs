@@ -6,21 +6,23 @@
 
 use bytes::Bytes;
 
-use crate::access::AclOperation::{Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs};
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::buffer::ResponseBuffer;
 use crate::broker::api::context::Context;
 use crate::broker::api::handlers::k44_incremental_alter_configs::{APPEND, SET};
 use crate::broker::api::handlers::{check_cordon, config_resource, k19_create_topics};
 use crate::broker::api::reply::{Close, Responder};
-use crate::wire::api::k19_create_topics::CreateTopicsRequest;
-use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic};
-use crate::wire::api::k33_alter_configs::{self, AlterConfigsRequest};
-use crate::wire::api::k37_create_partitions::CreatePartitionsRequest;
-use crate::wire::api::k44_incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
-use crate::wire::api::{ApiKey, Request};
-use crate::wire::codec::Reader;
-use crate::wire::header::{RequestHeader, decode_response, encode_request};
+use crate::protocol::api::k19_create_topics::CreateTopicsRequest;
+use crate::protocol::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic};
+use crate::protocol::api::k33_alter_configs::{self, AlterConfigsRequest};
+use crate::protocol::api::k37_create_partitions::CreatePartitionsRequest;
+use crate::protocol::api::k44_incremental_alter_configs::{self, IncrementalAlterConfigsRequest};
+use crate::protocol::api::{ApiKey, Request};
+use crate::protocol::codec::Reader;
+use crate::protocol::header::{RequestHeader, decode_response, encode_request};
+use crate::security::AclOperation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs,
+};
 
 /// A request as up to two request frames.
 pub struct AuthorizedParts {

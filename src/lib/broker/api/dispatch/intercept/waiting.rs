@@ -11,8 +11,8 @@ use crate::broker::api::context::Context;
 use crate::broker::api::dispatch::serve;
 use crate::broker::api::late_faults::{LateFaults, ResponseOptions};
 use crate::broker::api::reply::{Close, PendingResponse, Reply, Responder};
-use crate::fault::{Action, Walk};
-use crate::wire::codec::Reader;
+use crate::broker::fault::{Action, Walk};
+use crate::protocol::codec::Reader;
 
 use super::Interception;
 

@@ -1,12 +1,12 @@
 //! Adds a consumer's Fetch request to the history that a node of a local cluster keeps.
 
 use crate::broker::api::coalescer::WriteCoalescer;
+use crate::broker::log::ReadError;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::state::fetch_history::{FetchHistory, FetchOutcome, FetchSummary};
 use crate::broker::state::fetch_sessions::{FetchKind, TopicRef};
 use crate::broker::storage::partition::{Isolation, PartitionReadError};
-use crate::log::ReadError;
-use crate::wire::api::k01_fetch::FetchRequest;
+use crate::protocol::api::k01_fetch::FetchRequest;
 
 use super::{Fetch, PartitionResult, ReadAttempt};
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crate::broker::api::context::Context;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
-use crate::types::Offset;
-use crate::wire::api::k01_fetch::{
+use crate::protocol::api::k01_fetch::{
     FetchRequest, FetchResponse, ResponsePartition, ResponseTopic, VERIFIED_READ,
 };
-use crate::wire::codec::Records;
-use crate::wire::error::ErrorCode;
+use crate::protocol::codec::Records;
+use crate::protocol::error::ErrorCode;
+use crate::types::Offset;
 
 /// Serves the request's first partition.
 pub(super) async fn handle(cx: &Context, request: FetchRequest) -> FetchResponse {

@@ -1,0 +1,264 @@
+//! Tests of the journal with real logs. A power loss is played by cutting the segments.
+
+use std::fs;
+use std::sync::Arc;
+
+use super::*;
+use crate::broker::log::tests::{
+    CLEAN, NOW, POWER, batch, config, epoch, offset, open, read_all, stamped,
+};
+use crate::broker::log::{DataDir, EndTxn, Log, RecoveryParams, ValidBatch};
+use crate::protocol::records::{Attributes, ProducerStamp};
+use crate::types::files::{JOURNALED, PARTITION_METADATA};
+
+/// A data directory with one log.
+struct Node {
+    dir: tempfile::TempDir,
+    journal: Arc<Journal>,
+    log: Log,
+}
+
+impl Node {
+    fn new(file_bytes_max: u64) -> Node {
+        let dir = tempfile::tempdir().expect("a directory");
+        let journal = Arc::new(Journal::with_file_size(dir.path(), file_bytes_max));
+        let mut log = open(dir.path(), &config(&[]), CLEAN);
+        log.set_journal(Arc::clone(&journal));
+        Node { dir, journal, log }
+    }
+
+    /// Appends a record, and returns whether the journal made it durable. If not, a flush did.
+    fn put(&mut self, value: &[u8], leader_epoch: i32) -> bool {
+        self.put_batch(&batch(&[value], NOW.0), leader_epoch)
+    }
+
+    fn put_batch(&mut self, batch: &ValidBatch, leader_epoch: i32) -> bool {
+        self.log.append_as_leader(batch, epoch(leader_epoch), NOW).expect("appends");
+        assert!(self.log.synced_end() < self.log.end());
+        let mut frame = self.journal.begin_frame();
+        let plan = self.log.plan_sync(&mut frame, NOW).expect("there is work to do");
+        let is_journaled = match (plan, self.journal.commit(frame).0) {
+            (SyncPlan::Journal(point), Ok(())) => {
+                self.log.set_synced(point);
+                true
+            }
+            _ => {
+                self.flush();
+                false
+            }
+        };
+        assert_eq!(self.log.synced_end(), self.log.end());
+        is_journaled
+    }
+
+    fn flush(&mut self) {
+        let job = self.log.flush_job().expect("succeeds").expect("there is work to do");
+        self.log.flushed(job.run(), NOW).expect("flushes");
+    }
+
+    fn records(&self) -> Vec<(i64, i32, Vec<u8>)> {
+        read_all(&self.log, self.log.start(), usize::MAX)
+    }
+
+    /// Loses the first segment from `kept_len` bytes on, and recovers.
+    fn cut_power(self, kept_len: u64, params: RecoveryParams) -> Node {
+        let Node { dir, journal, log } = self;
+        drop(log);
+        let segment = dir.path().join("t-0/00000000000000000000.log");
+        LogFile::open(&segment).and_then(|file| file.set_bytes_len(kept_len)).expect("cuts");
+        Journal::recover(&DataDir::open(dir.path()).expect("opens")).expect("recovers");
+        assert!(JOURNALS.iter().all(|name| !dir.path().join(name).exists()));
+        let log = open(dir.path(), &config(&[]), params);
+        Node { dir, journal, log }
+    }
+}
+
+#[test]
+fn journaled_records_survive_the_loss_of_any_part_of_their_segment() {
+    for kept_len in [0, 1, 70, 71, 200, 4000] {
+        let mut node = Node::new(1 << 20);
+        for i in 0..20 {
+            assert!(node.put(&[i; 2], i32::from(i / 7)));
+        }
+        let written = node.records();
+        let node = node.cut_power(kept_len, POWER);
+        assert_eq!(node.records(), written, "{kept_len}");
+        assert_eq!(node.log.end_of_epoch(epoch(1)), Some((epoch(1), offset(14))));
+    }
+}
+
+#[test]
+fn large_appends_are_flushed_and_the_journal_continues_after_them() {
+    let mut node = Node::new(1 << 20);
+    assert!(node.put(b"before", 0));
+    assert!(!node.put(&vec![7; 300 << 10], 0));
+    let flushed_len = node.log.size_bytes();
+    assert!(node.put(b"after", 0));
+    let written = node.records();
+    assert_eq!(node.cut_power(flushed_len, POWER).records(), written);
+}
+
+#[test]
+fn journal_hides_no_loss_of_flushed_records() {
+    let mut node = Node::new(1 << 20);
+    assert!(!node.put(&vec![7; 300 << 10], 0));
+    assert!(node.put(b"after", 0));
+    assert_eq!(node.cut_power(0, POWER).log.end(), offset(0));
+}
+
+#[test]
+fn truncated_records_are_not_revived() {
+    for to in [0, 2] {
+        let mut node = Node::new(1 << 20);
+        for i in 0..5 {
+            node.put(&[i], 0);
+        }
+        node.log.truncate_to(offset(to), NOW).expect("truncates");
+        let kept = node.records();
+        assert_eq!(node.cut_power(0, POWER).records(), kept);
+    }
+}
+
+#[test]
+fn frame_that_a_truncation_has_overtaken_is_not_written() {
+    let mut node = Node::new(1 << 20);
+    node.log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
+    let mut frame = node.journal.begin_frame();
+    node.log.plan_sync(&mut frame, NOW).expect("there is work to do");
+    node.log.truncate_to(offset(0), NOW).expect("truncates");
+    assert!(matches!(node.journal.commit(frame).0, Err(JournalError::Unavailable)));
+    assert_eq!(node.cut_power(0, POWER).log.end(), offset(0));
+}
+
+#[test]
+fn first_append_after_a_truncation_or_roll_is_flushed() {
+    let mut node = Node::new(1 << 20);
+    assert_eq!([node.put(b"a", 0), node.put(b"b", 0)], [true, true]);
+    node.log.truncate_to(offset(1), NOW).expect("truncates");
+    assert_eq!([node.put(b"c", 1), node.put(b"d", 1)], [false, true]);
+    node.log.roll(NOW).expect("rolls");
+    assert_eq!([node.put(b"e", 1), node.put(b"f", 1)], [false, true]);
+}
+
+#[test]
+fn journal_fills_the_gap_before_a_segment_that_was_never_flushed() {
+    let mut node = Node::new(1 << 20);
+    node.put(b"a", 0);
+    let kept_len = node.log.size_bytes();
+    node.put(b"b", 0);
+    let written = node.records();
+    node.log.roll(NOW).expect("rolls");
+    node.log.append_as_leader(&batch(&[b"unsynced"], NOW.0), epoch(0), NOW).expect("appends");
+    assert_eq!(node.cut_power(kept_len, POWER).records(), written);
+}
+
+#[test]
+fn trimmed_records_are_not_revived() {
+    let mut node = Node::new(1 << 20);
+    node.put(b"a", 0);
+    node.put_batch(&batch(&[b"b", b"c"], NOW.0), 0);
+    node.put(b"d", 0);
+    node.log.advance_start(offset(2));
+    let kept = node.records();
+    let node = node.cut_power(0, RecoveryParams { log_start: offset(2), ..POWER });
+    assert_eq!((node.log.start(), node.records()), (offset(2), kept));
+}
+
+#[test]
+fn deleted_partition_is_not_revived() {
+    let mut node = Node::new(1 << 20);
+    node.put(b"a", 0);
+    node.log.delete().expect("deletes");
+    Journal::recover(&DataDir::open(node.dir.path()).expect("opens")).expect("recovers");
+    assert!(!node.dir.path().join("t-0").exists());
+}
+
+#[test]
+fn new_log_does_not_get_the_records_of_an_earlier_one() {
+    let mut node = Node::new(1 << 20);
+    node.put(b"a", 0);
+    let tp = node.log.tp().clone();
+    node.log.delete().expect("deletes");
+    node.journal.truncate(&[tp], Offset::ZERO).expect("withdraws");
+    node.log = open(node.dir.path(), &config(&[]), CLEAN);
+    assert_eq!(node.cut_power(0, POWER).log.end(), offset(0));
+}
+
+#[test]
+fn lost_topic_id_and_aborted_transactions_are_recovered() {
+    let mut node = Node::new(1 << 20);
+    let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
+    node.put_batch(&stamped(&[b"a"], NOW.0, producer, Attributes::default().transactional()), 0);
+    let abort = EndTxn {
+        producer_id: 5,
+        producer_epoch: 0,
+        commits: false,
+        coordinator_epoch: 0,
+        epoch_is_raised: false,
+    };
+    assert!(node.put_batch(&ValidBatch::marker(&abort, NOW), 0));
+    let aborted = node.log.aborted(offset(0), offset(2)).expect("reads");
+    let tp = node.log.tp().clone();
+    let topic_id = node.log.topic_id();
+    drop(node.log);
+    fs::remove_dir_all(node.dir.path().join("t-0")).expect("removes");
+    fs::create_dir(node.dir.path().join("t-0")).expect("creates");
+    fs::write(node.dir.path().join("t-0").join(PARTITION_METADATA), "").expect("writes");
+
+    let data = DataDir::open(node.dir.path()).expect("opens");
+    Journal::recover(&data).expect("recovers");
+    assert_eq!(data.topic_id(&tp).expect("reads"), Some(topic_id));
+    let mut log = open(node.dir.path(), &config(&[]), POWER);
+    assert_eq!((aborted.len(), log.aborted(offset(0), offset(2)).expect("reads")), (1, aborted));
+    log.remove_journaled_file().expect("removes");
+    assert!(!node.dir.path().join("t-0").join(JOURNALED).exists());
+}
+
+#[test]
+fn journal_stays_bounded_and_reuses_its_files() {
+    let mut node = Node::new(4096);
+    let journaled: Vec<bool> = (0..12).map(|i| node.put(&[i; 800], 0)).collect();
+    assert_eq!(journaled, [[true; 4], [true; 4], [false; 4]].concat(), "two files, then flushes");
+
+    for _ in 0..2 {
+        let partitions = node.journal.begin_checkpoint(CheckpointReason::Full);
+        assert_eq!(partitions, Some(vec![node.log.tp().clone()]));
+        node.journal.retire(CheckpointReason::Full).expect("retires");
+        let journaled = (0..4).map(|i| node.put(&[i; 800], 0));
+        assert_eq!(journaled.filter(|is_journaled| *is_journaled).count(), 4);
+        node.flush();
+    }
+    node.journal.retire(CheckpointReason::Full).expect("retires");
+    let flushed_len = node.log.size_bytes();
+    // The reused file still has the bytes of its earlier frames after this one.
+    assert!(node.put(&[9; 800], 0));
+    let written = node.records();
+    assert_eq!(node.cut_power(flushed_len, POWER).records(), written);
+}
+
+#[test]
+fn periodic_checkpoint_removes_the_copies_of_records() {
+    let mut node = Node::new(1 << 20);
+    node.put(b"a", 0);
+    assert_eq!(node.journal.begin_checkpoint(CheckpointReason::Full), None);
+    node.journal.begin_checkpoint(CheckpointReason::Periodic).expect("a file is active");
+    node.journal.retire(CheckpointReason::Periodic).expect("retires");
+    assert!(JOURNALS.iter().all(|name| !node.dir.path().join(name).exists()));
+    assert_eq!(node.journal.begin_checkpoint(CheckpointReason::Periodic), None);
+}
+
+#[test]
+fn torn_frame_ends_the_journal() {
+    let mut node = Node::new(1 << 20);
+    node.put(b"a", 0);
+    let first_len = lock(&node.journal.files).active.as_ref().expect("is open").end as usize;
+    node.put(b"b", 0);
+    let whole = fs::read(node.dir.path().join(JOURNALS[0])).expect("reads");
+    let count = |bytes: &[u8]| frame::read_entries(bytes).expect("reads").len();
+    assert_eq!(count(&whole), 2);
+    for at in 0..2 * first_len {
+        let mut damaged = whole[..2 * first_len].to_vec();
+        damaged[at] ^= 0x10;
+        assert_eq!((count(&damaged), count(&whole[..at])), (at / first_len, at / first_len));
+    }
+}

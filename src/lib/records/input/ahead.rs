@@ -1,0 +1,315 @@
+//! Parses JSON and CSV ahead of a [`RecordParser`], so that other threads can do most of its work.
+//!
+//! Only the parser knows where a record starts, because a line break or a brace may be inside a
+//! quoted text or a nested value. A [`Lookahead`] guesses a start, and stores each record under its
+//! position. The parser uses a stored record only if it reaches that position in the same state, so
+//! a wrong guess wastes time but cannot change the result. Errors and warnings are left to the
+//! parser.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use memchr::{memchr_iter, memchr2};
+
+use super::documents::DocumentSplitter;
+use super::{Framing, InputError, ParseStep, RecordParser};
+use crate::records::record::InputRecord;
+
+/// The limit on the wrong guesses in one range. Each may scan the rest of the input.
+const GUESSES_MAX: usize = 32;
+/// The limit on the stored bytes of one range. Long column names can make a short row a large
+/// record.
+const STORED_BYTES_MAX: usize = 1 << 20;
+
+/// A copy of a parser, for one thread.
+pub struct Lookahead<'f> {
+    parser: RecordParser<'f>,
+    /// The state in which the parser reads a record.
+    state: DocumentSplitter,
+}
+
+/// The records that a [`Lookahead`] has found.
+#[derive(Default)]
+pub struct ParsedAhead {
+    records: VecDeque<StoredRecord>,
+    bytes: Vec<u8>,
+}
+
+/// A parsed record, which names no topic or partition. Its parts are ranges of
+/// [`ParsedAhead::bytes`].
+struct StoredRecord {
+    /// The text in the input.
+    input: Range<usize>,
+    lines_count: u64,
+    state_before: DocumentSplitter,
+    state_after: DocumentSplitter,
+    timestamp: Option<i64>,
+    key: Option<Range<usize>>,
+    value: Option<Range<usize>>,
+    headers: Vec<(Range<usize>, Option<Range<usize>>)>,
+}
+
+impl Framing {
+    /// Returns whether parsing costs enough to use a [`Lookahead`]. The envelopes of `-J` have a
+    /// fast path that does not.
+    pub fn can_parse_ahead(&self) -> bool {
+        matches!(self, Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_))
+    }
+}
+
+impl<'f> RecordParser<'f> {
+    /// Returns `None` if the layout is not known yet, or if a record can depend on earlier ones.
+    pub fn lookahead(&self) -> Option<Lookahead<'f>> {
+        let state = match self.documents {
+            _ if !self.framing.can_parse_ahead() => return None,
+            DocumentSplitter::Start if self.table.as_ref()?.converts_cells() => return None,
+            DocumentSplitter::AfterElement => DocumentSplitter::BeforeElement,
+            state @ (DocumentSplitter::Start
+            | DocumentSplitter::Sequence
+            | DocumentSplitter::BeforeElement) => state,
+        };
+        Some(Lookahead { parser: self.clone(), state })
+    }
+
+    /// Like [`RecordParser::step`] for `input[position..]`, but takes the record from `ahead` if it
+    /// is there.
+    #[inline(always)]
+    pub fn step_at<'a>(
+        &'a mut self,
+        input: &'a [u8],
+        position: usize,
+        at_end: bool,
+        ahead: &'a mut ParsedAhead,
+    ) -> Result<ParseStep<'a>, InputError> {
+        while let Some(stored) = ahead.records.pop_front_if(|stored| stored.input.start <= position)
+        {
+            if (stored.input.start, stored.state_before) == (position, self.documents) {
+                self.line += stored.lines_count;
+                self.documents = stored.state_after;
+                return Ok(ParseStep::Record(stored.to_record(&ahead.bytes), stored.input.len()));
+            }
+        }
+        self.step(&input[position..], at_end)
+    }
+}
+
+impl Lookahead<'_> {
+    /// Parses the records of `input` that start within `range`.
+    pub fn parse(&mut self, input: &[u8], range: Range<usize>) -> ParsedAhead {
+        let mut ahead = ParsedAhead {
+            records: VecDeque::with_capacity(range.len() / 64),
+            bytes: Vec::with_capacity(2 * range.len()),
+        };
+        let mut position = range.start;
+        for _ in 0..GUESSES_MAX {
+            let Some(start) = self.guess_start(&input[position.min(range.end)..range.end]) else {
+                break;
+            };
+            position = self.parse_run(input, position + start..range.end, &mut ahead);
+        }
+        ahead
+    }
+
+    /// Returns a position after the first byte of `text` at which a record probably starts.
+    fn guess_start(&self, text: &[u8]) -> Option<usize> {
+        let mut objects = memchr_iter(b'{', text);
+        match self.state {
+            DocumentSplitter::Start => memchr2(b'\n', b'\r', text).map(|at| at + 1),
+            DocumentSplitter::Sequence => objects.find(|at| text[..*at].ends_with(b"\n")),
+            DocumentSplitter::BeforeElement | DocumentSplitter::AfterElement => {
+                objects.find(|at| text[..*at].trim_ascii_end().ends_with(b","))
+            }
+        }
+    }
+
+    /// Stores consecutive records from the start of `range`, and returns the position from which to
+    /// guess again.
+    fn parse_run(&mut self, input: &[u8], range: Range<usize>, ahead: &mut ParsedAhead) -> usize {
+        let mut position = range.start;
+        let warnings_count = self.parser.warnings.0.len();
+        self.parser.documents = self.state;
+        while position < range.end && ahead.bytes.len() < STORED_BYTES_MAX {
+            let line = self.parser.line;
+            let state = self.parser.documents;
+            match self.parser.step(&input[position..], false) {
+                Ok(ParseStep::Record(record, consumed)) => {
+                    let stored = StoredRecord::new(
+                        &record,
+                        position..position + consumed,
+                        state,
+                        &mut ahead.bytes,
+                    );
+                    if self.parser.warnings.0.len() == warnings_count {
+                        let lines_count = self.parser.line - line;
+                        let state_after = self.parser.documents;
+                        ahead.records.push_back(StoredRecord {
+                            lines_count,
+                            state_after,
+                            ..stored
+                        });
+                    }
+                    position += consumed;
+                }
+                Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => {
+                    position += consumed
+                }
+                Ok(ParseStep::More) => break,
+                Err(_) => {
+                    self.parser.warnings.0.truncate(warnings_count);
+                    return position;
+                }
+            }
+
+            self.parser.warnings.0.truncate(warnings_count);
+            // The end of an array suggests that the run was inside a record.
+            if self.parser.documents == DocumentSplitter::Start
+                && self.state != DocumentSplitter::Start
+            {
+                return position;
+            }
+        }
+        range.end
+    }
+}
+
+impl StoredRecord {
+    #[inline(always)]
+    fn new(
+        record: &InputRecord<'_>,
+        input: Range<usize>,
+        state: DocumentSplitter,
+        bytes: &mut Vec<u8>,
+    ) -> StoredRecord {
+        let mut store = |part: &[u8]| {
+            bytes.extend_from_slice(part);
+            bytes.len() - part.len()..bytes.len()
+        };
+        let mut headers = Vec::new();
+        for (name, value) in &record.headers {
+            headers.push((store(name), value.as_deref().map(&mut store)));
+        }
+        StoredRecord {
+            input,
+            lines_count: 0,
+            state_before: state,
+            state_after: state,
+            timestamp: record.timestamp,
+            key: record.key.as_deref().map(&mut store),
+            value: record.value.as_deref().map(&mut store),
+            headers,
+        }
+    }
+
+    #[inline(always)]
+    fn to_record<'a>(&self, bytes: &'a [u8]) -> InputRecord<'a> {
+        let part = |range: &Range<usize>| Cow::Borrowed(&bytes[range.clone()]);
+        let mut headers = Vec::new();
+        for (name, value) in &self.headers {
+            headers.push((part(name), value.as_ref().map(part)));
+        }
+        InputRecord {
+            topic: None,
+            partition: None,
+            timestamp: self.timestamp,
+            key: self.key.as_ref().map(part),
+            value: self.value.as_ref().map(part),
+            headers,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::FieldMapping;
+    use super::*;
+
+    /// Returns each step with its line and the warnings after it, and the number of records that
+    /// were taken from a lookahead. That starts after the first record, and parses ranges of
+    /// `range_len` bytes.
+    fn steps(framing: &Framing, input: &[u8], range_len: Option<usize>) -> (Vec<String>, usize) {
+        let mut parser = RecordParser::new(framing);
+        let mut ahead = ParsedAhead::default();
+        let mut steps = Vec::new();
+        let mut position = 0;
+        let mut parsed_to = 0;
+        let mut hits = 0;
+        let mut lookahead = None;
+        loop {
+            lookahead = lookahead.or_else(|| parser.lookahead());
+            while let (Some(lookahead), Some(len), true) =
+                (&mut lookahead, range_len, position >= parsed_to && parsed_to < input.len())
+            {
+                let range = parsed_to..input.len().min(parsed_to + len);
+                (parsed_to, ahead) = (range.end, lookahead.parse(input, range));
+            }
+            hits += usize::from(ahead.records.iter().any(|stored| stored.input.start == position));
+            let line = parser.line(&input[position..]);
+            let step = parser.step_at(input, position, true, &mut ahead);
+            let text = format!("{line:?} {step:?}");
+            let consumed = match step {
+                Ok(
+                    ParseStep::Record(_, consumed)
+                    | ParseStep::Skip(consumed)
+                    | ParseStep::Padding(consumed),
+                ) => Some(consumed),
+                Ok(ParseStep::More) => None,
+                Err(error) => error.consumed,
+            };
+            steps.push(format!("{text} {:?}", parser.warnings()));
+            let Some(consumed) = consumed else { return (steps, hits) };
+            position += consumed;
+        }
+    }
+
+    #[test]
+    fn records_that_look_like_several_parse_the_same_with_a_lookahead() {
+        let fields = || FieldMapping {
+            key: Some("a".to_owned()),
+            timestamp: None,
+            headers: vec![("h".to_owned(), "b".to_owned())],
+        };
+        let objects = [
+            r#"{"a":1,"b":null}"#,
+            r#"{"a":"x,{\"a\":2}"}"#,
+            "{\"a\":[{\"a\":3},\n{\"a\":4}\n],\"b\":5}",
+            "{}",
+            "[6]",
+        ];
+        let rows = [
+            "1,2",
+            "\"3\n4,5\n\",6",
+            "\"\n\"\"7\"\",8\n\",9",
+            "a,b",
+            "total,",
+            "1,2,3",
+            "\"x\"y,1",
+            "",
+        ];
+        let cases: [(Framing, &str, &str, &[&str]); 5] = [
+            (Framing::Json(fields()), "[{\"a\":0}", ",", &objects),
+            (Framing::Json(fields()), "{\"a\":0}", "\n", &objects),
+            (
+                Framing::Json(fields()),
+                "{\"a\":0}",
+                "\n",
+                &[r#"{"a":1,"b":2}"#, r#"{"a":null}"#, "{x", ""],
+            ),
+            (Framing::Csv(fields()), "sep=,\na,b\n1,2", "\n", &rows),
+            (Framing::Csv(fields()), "sep=,\r\na,b\r\n1,2", "\r\n", &rows),
+        ];
+        let mut random = fastrand::Rng::with_seed(1);
+        for (framing, start, separator, records) in cases {
+            let mut hits_count = 0;
+            for _ in 0..40 {
+                let input = (0..30).fold(start.to_owned(), |input, _| {
+                    input + separator + records[random.usize(..records.len())]
+                });
+                let (ahead, hits) = steps(&framing, input.as_bytes(), Some(random.usize(1..200)));
+                assert_eq!(ahead, steps(&framing, input.as_bytes(), None).0, "{input}");
+                hits_count += hits;
+            }
+            assert!(hits_count > 100, "only {hits_count} records of {framing:?} were parsed ahead");
+        }
+    }
+}

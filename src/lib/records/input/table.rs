@@ -1,0 +1,241 @@
+//! Converts CSV and TSV rows to JSON objects. Every cell becomes a string, in the standard spelling
+//! if a schema gives it a type.
+
+use csv::ByteRecord;
+use memchr::{memchr, memchr_iter, memchr2};
+
+use super::cells::{CellConverter, TableSchema};
+use super::header::Header;
+use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len, read_row};
+use super::{FieldMapping, InputError, ParseStep, Warnings};
+use crate::records::json::unescaped_len;
+use crate::records::jsonl::{write_escaped, write_string};
+use crate::schema::CellType;
+
+/// The number of rows that are examined for the decimal mark and the date order before the first is
+/// converted.
+const PREVIEW_ROWS: usize = 1000;
+
+/// Parses the rows below a header.
+pub(super) struct TableParser {
+    header: Header,
+    fields: FieldMapping,
+    /// The JSON text before each cell, such as `","name":"`.
+    prefixes: Vec<Vec<u8>>,
+    /// The type of each column.
+    types: Vec<CellType>,
+    converter: CellConverter,
+    allows_ambiguous: bool,
+    row: ByteRecord,
+    json: Vec<u8>,
+}
+
+/// A copy starts with empty buffers, because those of the original have the size of the longest row
+/// so far.
+impl Clone for TableParser {
+    fn clone(&self) -> TableParser {
+        TableParser {
+            header: self.header.clone(),
+            fields: self.fields.clone(),
+            prefixes: self.prefixes.clone(),
+            types: self.types.clone(),
+            converter: self.converter.clone(),
+            allows_ambiguous: self.allows_ambiguous,
+            row: ByteRecord::new(),
+            json: Vec::new(),
+        }
+    }
+}
+
+impl TableParser {
+    pub fn new(
+        header: Header,
+        fields: FieldMapping,
+        types: Vec<CellType>,
+        schema: &TableSchema,
+    ) -> TableParser {
+        let prefix = |(index, name): (usize, &String)| {
+            let mut prefix = if index == 0 { b"{".to_vec() } else { b"\",".to_vec() };
+            write_string(&mut prefix, name);
+            prefix.extend_from_slice(b":\"");
+            prefix
+        };
+        let prefixes = header.names.iter().enumerate().map(prefix).collect();
+        let converter = CellConverter::new(&schema.locale, header.delimiter);
+        TableParser {
+            header,
+            fields,
+            prefixes,
+            types,
+            converter,
+            allows_ambiguous: schema.allows_ambiguous,
+            row: ByteRecord::new(),
+            json: Vec::new(),
+        }
+    }
+
+    /// Returns whether any column has a type. The spelling of one row can then decide how later
+    /// ones are read.
+    pub fn converts_cells(&self) -> bool {
+        self.types.iter().any(|cell_type| *cell_type != CellType::Other)
+    }
+
+    /// Learns the file's conventions from the rows that have been read so far.
+    pub fn preview(&mut self, rows: &[u8], at_end: bool) {
+        if !self.converts_cells() {
+            return;
+        }
+        let mut reader = RowReader::new(rows, at_end, self.header.delimiter);
+        for _ in 0..PREVIEW_ROWS {
+            if reader.read(&mut self.row).is_none() {
+                break;
+            }
+            if (filled_width(&self.row)..=self.row.len()).contains(&self.types.len()) {
+                for (cell_type, cell) in self.types.iter().zip(&self.row) {
+                    self.converter.observe(*cell_type, cell);
+                }
+            }
+        }
+    }
+
+    pub fn step<'a>(
+        &'a mut self,
+        input: &[u8],
+        at_end: bool,
+        warnings: &mut Warnings,
+    ) -> Result<ParseStep<'a>, InputError> {
+        let Some(consumed) = read_row(input, at_end, self.header.delimiter, &mut self.row) else {
+            return step_without_row(input, at_end);
+        };
+        let width = filled_width(&self.row);
+        if width == 0 {
+            return Ok(ParseStep::Padding(consumed));
+        }
+
+        if width > 1 && self.header.is_repeated_by(&self.row) {
+            warnings.add("skipped a row that repeats the header");
+            return Ok(ParseStep::Padding(consumed));
+        }
+        let invalid = |reason| InputError { reason, consumed: Some(consumed) };
+        let text = &input[padding_len(input).min(consumed)..consumed];
+        let text = text.strip_suffix(b"\n").or_else(|| text.strip_suffix(b"\r")).unwrap_or(text);
+        self.check_row(text, width).map_err(invalid)?;
+        if is_totals_row(&self.row) {
+            warnings
+                .add("a row looks like the totals of a spreadsheet; it is read like any other row");
+        }
+
+        self.convert_row(text).map_err(invalid)?;
+        let record = self.fields.record(&self.json, warnings).map_err(invalid)?;
+        Ok(ParseStep::Record(record, consumed))
+    }
+
+    /// Checks the quotes and the number of cells of the current row, which was read from `text` and
+    /// has the [`filled_width`] `width`. Splits a TSV row again if its quotes turn out to be data.
+    fn check_row(&mut self, text: &[u8], mut width: usize) -> Result<(), String> {
+        // Databases and awk write TSV without quoting, so a quote may be data.
+        let is_tsv = self.header.delimiter == b'\t';
+        if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row) {
+            if !is_tsv || spans_lines(text) {
+                return Err("text follows a closing quote; quote the whole cell and double the \
+                     quotes inside it"
+                    .to_owned());
+            }
+            self.row.clear();
+            self.row.extend(text.splitn(CELLS_MAX + 1, |byte| *byte == b'\t'));
+            width = filled_width(&self.row);
+        } else if is_tsv
+            && !self.allows_ambiguous
+            && spans_lines(text)
+            && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t'))
+        {
+            return Err(
+                "a quoted cell contains a line break and a tab, so its quotes may be data \
+                 that joins rows; if the file uses quoting, pass --allow-ambiguous"
+                    .to_owned(),
+            );
+        }
+
+        if self.row.len() > CELLS_MAX {
+            return Err(format!("the row has more than the limit of {CELLS_MAX} cells"));
+        }
+        if !(width..=self.row.len()).contains(&self.prefixes.len()) {
+            return Err(format!(
+                "expected {} cells as in the header, found {}",
+                self.prefixes.len(),
+                self.row.len()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Writes the current row, which was read from `text`, to `self.json`.
+    fn convert_row(&mut self, text: &[u8]) -> Result<(), String> {
+        let quoted: Vec<bool> = if self.header.is_padded {
+            cell_spans(text, &self.row).map(|(quoted, _)| quoted).collect()
+        } else {
+            Vec::new()
+        };
+        let needs_escapes = unescaped_len(self.row.as_slice()) < self.row.as_slice().len();
+        self.json.clear();
+        for (index, (prefix, cell)) in self.prefixes.iter().zip(&self.row).enumerate() {
+            let cell = if index > 0 && quoted.get(index) == Some(&false) {
+                cell.strip_prefix(b" ").unwrap_or(cell)
+            } else {
+                cell
+            };
+            self.json.extend_from_slice(prefix);
+            if !needs_escapes && self.types[index] == CellType::Other {
+                self.json.extend_from_slice(cell);
+                continue;
+            }
+            let converted = self.converter.convert(self.types[index], cell);
+            let converted = converted
+                .map_err(|reason| format!("column {}: {reason}", self.header.names[index]))?;
+            write_escaped(&mut self.json, converted.as_ref().map_or(cell, String::as_bytes));
+        }
+        self.json.extend_from_slice(b"\"}");
+        Ok(())
+    }
+}
+
+/// Returns the result for input that does not start with a complete row.
+fn step_without_row<'a>(input: &[u8], at_end: bool) -> Result<ParseStep<'a>, InputError> {
+    match padding_len(input) {
+        0 if at_end && !input.is_empty() => Err(InputError {
+            reason: "a quote is not closed before the end of the input".to_owned(),
+            consumed: Some(input.len()),
+        }),
+        0 => Ok(ParseStep::More),
+        len => Ok(ParseStep::Padding(len)),
+    }
+}
+
+fn spans_lines(text: &[u8]) -> bool {
+    memchr2(b'\n', b'\r', text).is_some()
+}
+
+/// Checks that each quoted cell ends at its closing quote. Otherwise stray quotes would be dropped,
+/// and the rows between them joined.
+fn has_valid_quotes(text: &[u8], row: &ByteRecord) -> bool {
+    memchr(b'"', text).is_none()
+        || cell_spans(text, row)
+            .all(|(is_quoted, end)| !is_quoted || text.get(end - 1) == Some(&b'"'))
+}
+
+/// Returns for each cell whether it is quoted in the text of its row, and where it ends there.
+fn cell_spans(text: &[u8], row: &ByteRecord) -> impl Iterator<Item = (bool, usize)> {
+    row.iter().scan(0, move |at, cell| {
+        let is_quoted = text.get(*at) == Some(&b'"');
+        let end =
+            *at + cell.len() + if is_quoted { 2 + memchr_iter(b'"', cell).count() } else { 0 };
+        *at = end + 1;
+        Some((is_quoted, end))
+    })
+}
+
+fn is_totals_row(row: &ByteRecord) -> bool {
+    let labels: [&[u8]; 4] = [b"total", b"totals", b"grand total", b"sum"];
+    labels.iter().any(|label| row[0].eq_ignore_ascii_case(label))
+        && row.iter().any(<[u8]>::is_empty)
+}

@@ -1,0 +1,21 @@
+//! Text representations of records, offsets and times.
+
+pub mod csv_output;
+pub(crate) mod error;
+pub mod escape;
+pub mod filter;
+pub mod input;
+pub mod internal;
+pub mod jq;
+pub mod json;
+pub mod jsonl;
+pub mod offset_expr;
+pub mod offsets_csv;
+pub mod output;
+pub mod record;
+mod swar;
+pub mod terminal;
+pub mod text;
+pub mod time;
+
+pub use error::{ToolError, ToolErrorKind};

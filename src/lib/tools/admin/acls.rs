@@ -1,0 +1,169 @@
+//! Builds ACLs from names as users write them. A trailing `*` makes a name a prefix, and `*` alone
+//! is the wildcard.
+
+use std::net::IpAddr;
+
+use crate::client::{Acl, AclEntry, AclOperation, PatternType, Permission, ResourceKind};
+use crate::tools::ToolError;
+use crate::types::TopicName;
+
+/// The wildcard for users, hosts and resource names.
+pub const ANY: &str = "*";
+/// A literal `*`. Other clients can create a literal pattern that ends with one.
+pub const ESCAPED_STAR: &str = "\\*";
+/// The prefix of a user principal.
+pub const USER_PREFIX: &str = "User:";
+
+/// Returns an ACL for each valid combination of principal, resource and operation. Rejects input
+/// that would have no effect.
+pub fn combine(
+    principals: &[String],
+    resources: &[(ResourceKind, &str)],
+    operations: &[AclOperation],
+    host: &str,
+    permission: Permission,
+) -> Result<Vec<Acl>, ToolError> {
+    check_operations(resources, operations)?;
+    reject_unmatchable(principals, resources, host)?;
+    let mut acls = Vec::new();
+    for principal in principals {
+        for (kind, name) in resources {
+            let (name, pattern) = pattern(name);
+            let applicable = operations.iter().filter(|operation| applies_to(**operation, *kind));
+            acls.extend(applicable.map(|operation| {
+                let rule = AclEntry {
+                    principal: principal.clone(),
+                    host: host.to_owned(),
+                    operation: *operation,
+                    permission,
+                };
+                Acl { kind: *kind, name: name.to_owned(), pattern, rule }
+            }));
+        }
+    }
+    Ok(acls)
+}
+
+/// Returns the principal of a user. The `User:` prefix is optional.
+pub fn principal_of(user: &str) -> String {
+    if user.starts_with(USER_PREFIX) { user.to_owned() } else { format!("{USER_PREFIX}{user}") }
+}
+
+/// Returns the ACL's principal without the `User:` prefix.
+pub fn user_of(acl: &Acl) -> &str {
+    acl.rule.principal.strip_prefix(USER_PREFIX).unwrap_or(&acl.rule.principal)
+}
+
+/// Returns the ACL's resource pattern as users write it.
+pub fn display_name(acl: &Acl) -> String {
+    match (acl.pattern, pattern(&acl.name)) {
+        (PatternType::Prefixed, _) => format!("{}{ANY}", acl.name),
+        (PatternType::Literal, (prefix, PatternType::Prefixed)) => {
+            format!("{prefix}{ESCAPED_STAR}")
+        }
+        (PatternType::Literal, (name, PatternType::Literal)) => name.to_owned(),
+    }
+}
+
+fn check_operations(
+    resources: &[(ResourceKind, &str)],
+    operations: &[AclOperation],
+) -> Result<(), ToolError> {
+    let unused = operations
+        .iter()
+        .find(|operation| !resources.iter().any(|(kind, _)| applies_to(**operation, *kind)));
+    if let Some((operation, (kind, _))) = unused.zip(resources.first()) {
+        let known: Vec<&str> = kind.operations().iter().map(|operation| operation.name()).collect();
+        let error = ToolError::invalid(format!(
+            "operation '{}' does not apply to a {}",
+            operation.name(),
+            kind.name()
+        ));
+        return Err(error.hint(format!(
+            "valid operations for a {}: {}, all",
+            kind.name(),
+            known.join(", ")
+        )));
+    }
+
+    if let Some((kind, _)) = resources
+        .iter()
+        .find(|(kind, _)| !operations.iter().any(|operation| applies_to(*operation, *kind)))
+    {
+        let named: Vec<&str> = operations.iter().map(|operation| operation.name()).collect();
+        let error = ToolError::invalid(format!(
+            "none of the given operations ({}) applies to a {}",
+            named.join(", "),
+            kind.name()
+        ));
+        return Err(error.hint("add an operation for that resource, or omit the resource"));
+    }
+    Ok(())
+}
+
+/// Rejects names that cannot match anything. A deny ACL for them would look effective without being
+/// so.
+fn reject_unmatchable(
+    principals: &[String],
+    resources: &[(ResourceKind, &str)],
+    host: &str,
+) -> Result<(), ToolError> {
+    // Brokers treat a `*` in any other position literally.
+    if let Some((kind, name)) = resources.iter().find(|(_, name)| {
+        name.ends_with(ESCAPED_STAR) || pattern(name).0 != ANY && pattern(name).0.contains(ANY)
+    }) {
+        let error = ToolError::invalid(format!(
+            "invalid {} pattern '{name}': * is allowed only as a trailing wildcard",
+            kind.name()
+        ));
+        return Err(error.hint(format!(
+            "use '{}*' to match all names with that prefix",
+            name.split(['\\', '*']).next().unwrap_or_default()
+        )));
+    }
+
+    let mut users = principals.iter().filter_map(|principal| principal.strip_prefix(USER_PREFIX));
+    if let Some(user) =
+        users.find(|user| user.is_empty() || pattern(user).1 == PatternType::Prefixed)
+    {
+        return Err(ToolError::invalid(format!(
+            "invalid user '{user}': expected a full user name"
+        ))
+        .hint("repeat --user for each user, or use --user '*' for all users"));
+    }
+
+    for (_, name) in
+        resources.iter().filter(|(kind, name)| *kind == ResourceKind::Topic && *name != ANY)
+    {
+        // `.` and `..` are invalid topic names but valid prefixes.
+        let (prefix, pattern_type) = pattern(name);
+        let name = if pattern_type == PatternType::Prefixed && matches!(prefix, "." | "..") {
+            "x"
+        } else {
+            prefix
+        };
+        TopicName::new(name).map_err(|error| {
+            ToolError::invalid(error.to_string()).hint("repeat --topic for each topic")
+        })?;
+    }
+
+    if host != ANY && host.parse::<IpAddr>().is_err() {
+        let error = ToolError::invalid(format!("invalid host '{host}': expected an IP address"));
+        return Err(
+            error.hint("use an address such as 10.0.0.7 or ::1, or omit --from to match all hosts")
+        );
+    }
+    Ok(())
+}
+
+fn applies_to(operation: AclOperation, kind: ResourceKind) -> bool {
+    operation == AclOperation::All || kind.operations().contains(&operation)
+}
+
+/// Splits a name into an ACL's resource name and pattern type.
+fn pattern(name: &str) -> (&str, PatternType) {
+    match name.strip_suffix(ANY) {
+        Some("") | None => (name, PatternType::Literal),
+        Some(prefix) => (prefix, PatternType::Prefixed),
+    }
+}

@@ -1,0 +1,15 @@
+//! Inspects and changes ACLs, users, groups, topics and replica assignments.
+
+pub mod acls;
+pub mod expiry;
+pub mod groups;
+pub mod lag;
+pub mod listeners;
+pub mod marker_lag;
+pub mod reassignment;
+pub mod reset;
+pub mod retention;
+pub mod state_topics;
+pub mod topic_config;
+pub mod users;
+pub mod wait;

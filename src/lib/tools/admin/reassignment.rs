@@ -1,0 +1,253 @@
+//! Plans partition reassignments that move as few replicas as possible.
+
+use std::collections::BTreeSet;
+
+use crate::client::{Cluster, PartitionInfo, TopicInfo};
+use crate::records::text::list_of;
+use crate::tools::{ToolError, ToolErrorKind};
+use crate::types::{BrokerId, Host, Placement, TopicPartition};
+
+/// The planned reassignment of one partition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReplicaChange {
+    /// The partition.
+    pub tp: TopicPartition,
+    /// The current replicas.
+    pub from: Vec<BrokerId>,
+    /// The target replicas. The first is the preferred leader.
+    pub to: Vec<BrokerId>,
+}
+
+/// Plans `count` replicas for every partition of a topic, on any live brokers. It adds none to
+/// those that are `cordoned`.
+pub fn plan_replication_factor(
+    cluster: &Cluster,
+    topic: &TopicInfo,
+    count: usize,
+    cordoned: &BTreeSet<BrokerId>,
+) -> Result<Vec<ReplicaChange>, ToolError> {
+    let partitions: Vec<&PartitionInfo> = topic.partitions.iter().collect();
+    plan(cluster, topic, &partitions, Some(count), &[], cordoned)
+}
+
+/// Plans `count` replicas on `brokers` for each partition. `None` keeps the replication factor, and
+/// an empty list allows all live brokers. A `cordoned` broker may keep its replicas but gets no new
+/// ones. The result includes partitions that do not change.
+pub fn plan(
+    cluster: &Cluster,
+    topic: &TopicInfo,
+    partitions: &[&PartitionInfo],
+    count: Option<usize>,
+    brokers: &[BrokerId],
+    cordoned: &BTreeSet<BrokerId>,
+) -> Result<Vec<ReplicaChange>, ToolError> {
+    let allowed = allowed_brokers(cluster, brokers)?;
+    let hosts = cluster.brokers.iter().map(|(id, broker)| Host {
+        id: *id,
+        rack: broker.rack.as_deref(),
+        is_active: true,
+    });
+    let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
+    let mut placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
+    let mut changes = Vec::new();
+    for partition in partitions {
+        let count = count.unwrap_or(partition.replicas.len());
+        let is_usable = |id: &BrokerId| !cordoned.contains(id) || partition.replicas.contains(id);
+        let usable: BTreeSet<BrokerId> = allowed.iter().copied().filter(is_usable).collect();
+        let current = CurrentReplicas {
+            replicas: &partition.replicas,
+            in_sync: &partition.in_sync,
+            leader: partition.leader,
+        };
+        let Some(to) = choose(&mut placement, current, count, &usable) else {
+            return Err(too_few_brokers(topic, count, &allowed, &usable));
+        };
+        changes.push(ReplicaChange {
+            tp: topic.tp(partition),
+            from: partition.replicas.clone(),
+            to,
+        });
+    }
+    Ok(changes)
+}
+
+/// Returns `brokers`, or all live brokers if it is empty. Fails if one of them is not live.
+fn allowed_brokers(
+    cluster: &Cluster,
+    brokers: &[BrokerId],
+) -> Result<BTreeSet<BrokerId>, ToolError> {
+    let allowed: BTreeSet<BrokerId> = if brokers.is_empty() {
+        cluster.brokers.keys().copied().collect()
+    } else {
+        brokers.iter().copied().collect()
+    };
+    if let Some(unknown) = allowed.iter().find(|id| !cluster.brokers.contains_key(id)) {
+        let text = format!(
+            "broker {unknown} is not available (live brokers: {})",
+            list_of(cluster.brokers.keys())
+        );
+        return Err(ToolError::new(ToolErrorKind::UnknownBroker, text));
+    }
+    Ok(allowed)
+}
+
+/// Returns the error for a replication factor of `count`. The `allowed` brokers that are not
+/// `usable` are cordoned.
+fn too_few_brokers(
+    topic: &TopicInfo,
+    count: usize,
+    allowed: &BTreeSet<BrokerId>,
+    usable: &BTreeSet<BrokerId>,
+) -> ToolError {
+    if usable != allowed {
+        let text = format!(
+            "topic '{}': replication factor {count} exceeds the count of {} brokers that can take \
+             the replicas (cordoned: {})",
+            topic.name,
+            usable.len(),
+            list_of(allowed - usable)
+        );
+        return ToolError::new(ToolErrorKind::TooFewBrokers, text)
+            .hint("add a broker, or clear cordoned.log.dirs on one");
+    }
+    let text = format!(
+        "topic '{}': replication factor {count} exceeds the broker count of {} (ids: {})",
+        topic.name,
+        allowed.len(),
+        list_of(allowed)
+    );
+    ToolError::new(ToolErrorKind::TooFewBrokers, text)
+        .hint("lower the replication factor, or use more of the brokers in 'klog cluster info'")
+}
+
+/// The state of a partition before the reassignment.
+#[derive(Clone, Copy, Debug)]
+struct CurrentReplicas<'a> {
+    /// The first replica is the preferred leader.
+    replicas: &'a [BrokerId],
+    in_sync: &'a [BrokerId],
+    leader: Option<BrokerId>,
+}
+
+/// Chooses `count` replicas from `allowed`, or returns `None` if there are too few brokers.
+/// Existing replicas keep their order; new ones fill vacated positions and then go last.
+fn choose(
+    placement: &mut Placement<'_>,
+    current: CurrentReplicas<'_>,
+    count: usize,
+    allowed: &BTreeSet<BrokerId>,
+) -> Option<Vec<BrokerId>> {
+    let mut kept: Vec<BrokerId> =
+        current.replicas.iter().copied().filter(|id| allowed.contains(id)).collect();
+    while count < kept.len() {
+        kept.remove(replica_to_remove(placement, &kept, current));
+    }
+    placement.extend(current.replicas, &kept, count, |id| allowed.contains(&id))
+}
+
+/// Returns the index of the replica to drop: the last one outside the ISR, else the last follower
+/// that shares a rack, else the last follower.
+fn replica_to_remove(
+    placement: &Placement<'_>,
+    chosen: &[BrokerId],
+    current: CurrentReplicas<'_>,
+) -> usize {
+    let lags = |id: &BrokerId| !current.in_sync.contains(id);
+    let follows = |id: &BrokerId| current.leader != Some(*id);
+    let doubles = |id: &BrokerId| follows(id) && placement.shares_rack(*id, chosen.iter());
+    chosen
+        .iter()
+        .rposition(lags)
+        .or_else(|| chosen.iter().rposition(doubles))
+        .or_else(|| chosen.iter().rposition(follows))
+        .unwrap_or(chosen.len() - 1)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+
+    use super::*;
+
+    fn ids(numbers: &[i32]) -> Vec<BrokerId> {
+        numbers.iter().map(|number| BrokerId::new(*number).unwrap()).collect()
+    }
+
+    /// Brokers 1 to 4 in racks a, a, b, b with 5, 1, 3, 2 replicas.
+    fn check(
+        replicas: &[i32],
+        in_sync: &[i32],
+        count: usize,
+        allowed: &[i32],
+        expected: Option<&[i32]>,
+    ) {
+        let hosts = ids(&[1, 2, 3, 4])
+            .into_iter()
+            .zip(["a", "a", "b", "b"])
+            .map(|(id, rack)| Host { id, rack: Some(rack), is_active: true });
+        let held = ids(&[1, 1, 1, 1, 1, 2, 3, 3, 3, 4, 4]);
+        let mut placement = Placement::new(hosts, held.chunks(1));
+        let replicas = ids(replicas);
+        let in_sync = ids(in_sync);
+        let current = CurrentReplicas {
+            replicas: &replicas,
+            in_sync: &in_sync,
+            leader: replicas.first().copied(),
+        };
+        let chosen = choose(&mut placement, current, count, &ids(allowed).into_iter().collect());
+        assert_eq!(chosen, expected.map(ids), "{replicas:?} to {count} of {allowed:?}");
+    }
+
+    #[test]
+    fn as_few_moves_as_possible() {
+        let all = &[1, 2, 3, 4];
+        check(&[1], &[1], 1, all, Some(&[1]));
+        check(&[1], &[1], 2, all, Some(&[1, 4]));
+        check(&[1], &[1], 3, all, Some(&[1, 4, 2]));
+        check(&[3, 1], &[3, 1], 1, all, Some(&[3]));
+        check(&[3, 1, 2], &[3, 2], 2, all, Some(&[3, 2]));
+        check(&[1, 3], &[1, 3], 2, &[4], None);
+        check(&[1, 9], &[1], 2, all, Some(&[1, 4]));
+    }
+
+    #[test]
+    fn a_replacement_keeps_the_list_position() {
+        check(&[1, 3], &[1, 3], 2, &[2, 3, 4], Some(&[2, 3]));
+        check(&[1, 3], &[1, 3], 1, &[2, 3, 4], Some(&[3]));
+        check(&[1, 3], &[1, 3], 3, &[2, 3, 4], Some(&[2, 3, 4]));
+    }
+
+    #[test]
+    fn fewer_replicas_stay_in_as_many_racks_as_they_can() {
+        check(&[2, 1, 3], &[1, 2, 3], 2, &[1, 2, 3, 4], Some(&[2, 3]));
+    }
+
+    /// Adds a second replica to single-replica partitions on `leaders` and returns the chosen
+    /// brokers.
+    fn seconds(brokers: &[i32], leaders: &[i32]) -> Vec<i32> {
+        let brokers = ids(brokers);
+        let leaders = ids(leaders);
+        let mut placement = Placement::new(
+            brokers.iter().map(|id| Host { id: *id, rack: None, is_active: true }),
+            leaders.chunks(1),
+        );
+        let second = |replicas| {
+            let current =
+                CurrentReplicas { replicas, in_sync: replicas, leader: replicas.first().copied() };
+            choose(&mut placement, current, 2, &brokers.iter().copied().collect()).unwrap()[1].get()
+        };
+        leaders.chunks(1).map(second).collect()
+    }
+
+    #[test]
+    fn added_replicas_count_as_load() {
+        assert_eq!(seconds(&[1, 2, 3], &[1, 1, 1]), [2, 3, 2]);
+    }
+
+    #[test]
+    fn what_one_broker_leads_is_followed_by_all_others() {
+        let of_the_first: BTreeSet<i32> =
+            seconds(&[1, 2, 3, 4], &[1, 2, 3, 4].repeat(6)).into_iter().step_by(4).collect();
+        assert_eq!(of_the_first, BTreeSet::from([2, 3, 4]));
+    }
+}

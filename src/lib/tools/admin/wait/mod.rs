@@ -1,0 +1,93 @@
+//! Waits until a topic has enough records, or until a group has caught up or has its members.
+//!
+//! A wait succeeds only on evidence. What a check has found missing stays missing until a later
+//! check sees it done, even if the topic, the records or the group's subscription are gone by then.
+
+mod group;
+pub(in crate::tools) mod last_record;
+mod obligation;
+mod repartition;
+mod topic;
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::client::ClientError;
+use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
+
+pub use group::{GroupWait, matched_topics, missing_members};
+pub use topic::TopicWait;
+
+/// The pause between checks is a tenth of the time waited so far, within these limits.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
+/// The first check gets this long even if the timeout is shorter, so that a timeout of zero checks
+/// once.
+const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What a check has not found. The wait has succeeded if it is empty.
+#[derive(Debug, Default)]
+pub struct Shortfall {
+    /// Descriptions of what may still happen.
+    pub missing: Vec<String>,
+    /// Descriptions of what can no longer happen. Any of them ends the wait.
+    pub lost: Vec<String>,
+}
+
+impl Shortfall {
+    /// Returns a shortfall in which nothing is lost.
+    pub fn of(missing: Vec<String>) -> Shortfall {
+        Shortfall { missing, lost: Vec::new() }
+    }
+
+    /// Returns whether nothing is missing or lost.
+    pub fn is_empty(&self) -> bool {
+        self.missing.is_empty() && self.lost.is_empty()
+    }
+}
+
+/// Repeats `check` until nothing is missing, something is lost or the timeout has passed, and
+/// returns its last result. An error that may end by itself counts as something missing.
+pub async fn poll(
+    timeout: Duration,
+    mut check: impl AsyncFnMut() -> Result<Shortfall, ClientError>,
+) -> Result<Shortfall, ClientError> {
+    let start = Instant::now();
+    // About 30 years is the most that tokio's clock is sure to represent.
+    let deadline = start + timeout.min(Duration::from_secs(30 * 365 * 86_400));
+    let mut shortfall = Shortfall::of(vec![
+        "the first check did not finish: a broker or partition may be unavailable".to_owned(),
+    ]);
+    let mut check_deadline = deadline.max(start + FIRST_CHECK_TIMEOUT);
+    while let Ok(checked) = timeout_at(check_deadline, check()).await {
+        shortfall = match checked {
+            Ok(shortfall) => shortfall,
+            Err(error) if is_transient(&error) => Shortfall::of(vec![error.to_string()]),
+            Err(error) => return Err(error),
+        };
+        if shortfall.is_empty() || !shortfall.lost.is_empty() || Instant::now() >= deadline {
+            break;
+        }
+
+        let pause = (start.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+        sleep_until(deadline.min(Instant::now() + pause)).await;
+        check_deadline = deadline + BEST_EFFORT_TIMEOUT;
+    }
+    Ok(shortfall)
+}
+
+fn is_transient(error: &ClientError) -> bool {
+    use ClientError::{
+        OffsetOutOfRange, TopicRecreated, Truncated, UnknownPartition, UnknownTopic,
+    };
+    error.is_retriable()
+        || matches!(
+            error,
+            UnknownTopic { .. }
+                | UnknownPartition { .. }
+                | TopicRecreated { .. }
+                | OffsetOutOfRange { .. }
+                | Truncated { .. }
+        )
+}

@@ -1,0 +1,565 @@
+//! Creates target topics and keeps their partition counts and configs in sync with the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Configs, Mirror, Skipped, is_unknown_topic};
+use crate::client::{
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ErrorCode,
+    Isolation, NewTopic, TopicInfo, try_concurrently,
+};
+use crate::records::text::shell_quote;
+use crate::tools::admin::retention::compacts;
+use crate::tools::admin::topic_config::{
+    CLEANUP_POLICY, affects_retention, effective_after, lower_limits, overrides, retains_less,
+};
+use crate::tools::copy::{check_schema_conflicts, target};
+use crate::tools::offset_map::OffsetMap;
+use crate::tools::offsets::{self, Watermarks};
+use crate::tools::{ToolError, ToolErrorKind};
+use crate::types::{CollectMap as _, Offset, OrderBy as _, TopicName};
+
+/// The number of topics checked for config changes per checkpoint. Each takes one request.
+const CONFIG_SYNC_TOPICS_MAX: usize = 20;
+/// The text before the config name in a broker's error message.
+const UNKNOWN_CONFIG: &str = "Unknown topic config name: ";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Side {
+    Source,
+    Target,
+}
+
+/// What a target topic is made from.
+#[derive(Default)]
+pub(super) struct TopicSpec {
+    /// All configs of the source topic. Empty if the source cannot describe them.
+    pub sources: Vec<ConfigEntry>,
+    /// The target topic with the overrides that it needs.
+    pub new: NewTopic,
+}
+
+impl Mirror<'_> {
+    /// Creates or updates the target topics and returns those that are ready. Topics that the
+    /// target rejects are skipped.
+    pub fn prepare_topics(
+        &self,
+        topics: Vec<TopicInfo>,
+        target: &Cluster,
+    ) -> Result<Vec<TopicInfo>, ToolError> {
+        let is_new = |topic: &TopicInfo| !target.topics.contains_key(&topic.name);
+        let mut checked = Vec::new();
+        for topic in topics {
+            match self.check_schemas(&topic, target) {
+                Ok(()) => checked.push((topic, TopicSpec::default())),
+                Err(error) => {
+                    self.skip_unless_retriable(Skipped::Topic(topic.name.clone()), error)?
+                }
+            }
+        }
+
+        let topics = self.for_all(Side::Source, checked, async |topic, spec| {
+            *spec = self.describe_source(topic, target).await?;
+            Ok(())
+        })?;
+        // Validate first. A topic hidden by ACLs looks deleted, but its checkpoints must be kept.
+        let topics = self.for_all(Side::Target, topics, async |topic, spec| {
+            if is_new(topic) { self.validate_create(topic, &mut spec.new).await } else { Ok(()) }
+        })?;
+
+        // Reset the checkpoints before creating the topic. In the opposite order, a crash in
+        // between would make the next run skip records.
+        let topics = self.for_all(Side::Source, topics, async |topic, _| {
+            if !is_new(topic) {
+                return Ok(());
+            }
+            let restart = topic
+                .partitions
+                .iter()
+                .map(|partition| (topic.tp(partition), (Offset::ZERO, OffsetMap::default())));
+            self.commit_async(&restart.collect_map()).await.map(drop)
+        })?;
+
+        let topics = self.for_all(Side::Target, topics, async |topic, spec| {
+            self.prepare_topic(topic, spec, target.topics.get(&topic.name)).await
+        })?;
+        let created: BTreeSet<&TopicName> = topics.iter().map(|(topic, _)| &topic.name).collect();
+        self.topic_configs.borrow_mut().retain(|(name, _)| !created.contains(name));
+        self.removed_configs.borrow_mut().retain(|name, _| !created.contains(name));
+        // An earlier attempt in follow mode may have skipped these topics.
+        self.skipped
+            .borrow_mut()
+            .retain(|what, _| !matches!(what, Skipped::Topic(name) if created.contains(name)));
+        self.topic_configs.borrow_mut().extend(
+            topics.iter().map(|(topic, spec)| (topic.name.clone(), spec.new.configs.clone())),
+        );
+        Ok(topics.into_iter().map(|(topic, _)| topic).collect())
+    }
+
+    /// Reads the source's configs, and describes the topic to create if `target` lacks it.
+    pub(super) async fn describe_source(
+        &self,
+        topic: &TopicInfo,
+        target: &Cluster,
+    ) -> Result<TopicSpec, ClientError> {
+        let sources = target::source_configs(self.from.client, &topic.name).await?;
+        let mut new = NewTopic {
+            name: topic.name.to_string(),
+            partitions: Some(partition_count(topic)),
+            replicas: self.options.replicas,
+            ..NewTopic::default()
+        };
+        if !target.topics.contains_key(&topic.name) {
+            new.configs = target::new_target_configs(&topic.name, &sources, &[], self.reporter);
+        }
+        Ok(TopicSpec { sources, new })
+    }
+
+    /// Fails if mirroring `topic` would overwrite a schema in the target's registry.
+    pub(super) fn check_schemas(
+        &self,
+        topic: &TopicInfo,
+        target: &Cluster,
+    ) -> Result<(), ToolError> {
+        let Some(existing) = target.topics.get(&topic.name) else { return Ok(()) };
+        let hint = "exclude the topic, e.g. with -r -t '[^_].*', and decode the mirrored records \
+             with the source's registry";
+        check_schema_conflicts(self.from, topic, self.to, existing, hint)
+    }
+
+    /// Runs `step` for all topics concurrently and returns those for which it succeeded.
+    fn for_all(
+        &self,
+        side: Side,
+        topics: Vec<(TopicInfo, TopicSpec)>,
+        step: impl AsyncFn(&TopicInfo, &mut TopicSpec) -> Result<(), ToolError>,
+    ) -> Result<Vec<(TopicInfo, TopicSpec)>, ToolError> {
+        let (endpoint, name) = match side {
+            Side::Source => (self.from, "source"),
+            Side::Target => (self.to, "target"),
+        };
+        let each =
+            topics.into_iter().map(async |(topic, mut spec)| match step(&topic, &mut spec).await {
+                Ok(()) => Ok(Some((topic, spec))),
+                Err(error)
+                    if side == Side::Source
+                        && error.client_error().is_some_and(is_unknown_topic) =>
+                {
+                    self.on_source_deleted(&topic.name).map(|()| None)
+                }
+                Err(error) => self
+                    .skip_unless_retriable(
+                        Skipped::Topic(topic.name.clone()),
+                        error.context(format!("topic '{}' in the {name}", topic.name)),
+                    )
+                    .map(|()| None),
+            });
+        Ok(endpoint.wait(try_concurrently(each))?.into_iter().flatten().collect())
+    }
+
+    /// Checks that the target accepts the topic. Without `--replicas`, raises its replication
+    /// factor from the target's default towards the source's, as far as the target allows.
+    pub(super) async fn validate_create(
+        &self,
+        topic: &TopicInfo,
+        new: &mut NewTopic,
+    ) -> Result<(), ToolError> {
+        let default = match self.create(new, true).await {
+            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                let failure = ToolError::new(
+                    ToolErrorKind::TopicHidden,
+                    "the topic exists but was not listed",
+                );
+                return Err(failure.hint(format!(
+                    "it was just created, or you are not authorized to describe it; check with: \
+                     klog acl list{}",
+                    self.options.target_args
+                )));
+            }
+            checked => checked?.unwrap_or(1),
+        };
+        if new.replicas.is_some() {
+            return Ok(());
+        }
+
+        // A partition lists more replicas while it is reassigned.
+        let counts = topic.partitions.iter().map(|partition| partition.replicas.len());
+        let source = counts.min().and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
+        for replicas in (default.saturating_add(1)..=source).rev() {
+            let candidate = NewTopic { replicas: Some(replicas), ..new.clone() };
+            match self.create(&candidate, true).await {
+                Ok(_) => {
+                    *new = candidate;
+                    break;
+                }
+                Err(error) if is_too_many_replicas(&error) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the replication factor, if the broker reports it.
+    async fn create(
+        &self,
+        new: &NewTopic,
+        validate_only: bool,
+    ) -> Result<Option<i16>, ClientError> {
+        self.with_supported(&new.configs, async |configs| {
+            let mut outcomes = self
+                .to
+                .client
+                .admin()
+                .create_topics(&[NewTopic { configs, ..new.clone() }], validate_only)
+                .await?;
+            let created = outcomes.pop().map(|(_, outcome)| outcome).transpose()?;
+            Ok(created.and_then(|created| created.replicas))
+        })
+        .await
+    }
+
+    /// Gives the target topic the partition count and configs of the source topic.
+    async fn prepare_topic(
+        &self,
+        topic: &TopicInfo,
+        spec: &mut TopicSpec,
+        existing: Option<&TopicInfo>,
+    ) -> Result<(), ToolError> {
+        let client = self.to.client;
+        let existing = match existing {
+            Some(existing) => existing.clone(),
+            None => match self.create(&spec.new, false).await {
+                // A retried request or another client created it. Either way it has no checkpoints.
+                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
+                    self.had_records.borrow_mut().remove(&topic.name);
+                    client.wait_for_topic(&topic.name, 1).await?
+                }
+                created => {
+                    created?;
+                    self.had_records.borrow_mut().insert(topic.name.clone(), false);
+                    // The target's defaults are known only now.
+                    client.wait_for_topic(&topic.name, topic.partitions.len()).await?
+                }
+            },
+        };
+
+        let changes = self.plan_changes(topic, spec, &existing).await?;
+        if existing.partitions.len() < topic.partitions.len() {
+            client
+                .admin()
+                .create_partitions(&topic.name, partition_count(topic), &[], false)
+                .await?;
+            client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
+        }
+        Ok(self.alter(&topic.name, &changes, false).await?)
+    }
+
+    /// Sets the overrides of `spec` to those that an existing target needs, and returns the changes
+    /// that lead there. Fails if the target would still lose records.
+    ///
+    /// Unchanged configs must not be set again, because brokers before 2.3 lack
+    /// IncrementalAlterConfigs.
+    pub(super) async fn plan_changes(
+        &self,
+        topic: &TopicInfo,
+        spec: &mut TopicSpec,
+        existing: &TopicInfo,
+    ) -> Result<BTreeMap<String, AlterOp>, ToolError> {
+        let name = &topic.name;
+        let targets = self.describe_target(name).await?;
+        if spec.sources.is_empty() || (targets.is_empty() && !spec.new.configs.is_empty()) {
+            // The topic keeps the configs with which it was created.
+            return Ok(BTreeMap::new());
+        }
+        let applied = self.applied_configs(name);
+        let wanted = target::target_configs(&spec.sources, &targets, &applied);
+        let mut before = overrides(&targets);
+        before.retain(|name, value| wanted.contains_key(name) || applied.get(name) == Some(value));
+
+        let may_matter = self.options.follows || wanted.keys().any(|name| affects_retention(name));
+        if may_matter && !self.had_records.borrow().contains_key(name) {
+            let is_empty = tokio::time::timeout(offsets::BEST_EFFORT_TIMEOUT, self.is_empty(name))
+                .await
+                == Ok(Some(true));
+            self.had_records.borrow_mut().insert(name.clone(), !is_empty);
+        }
+        let changes = self.changes(name, &before, &wanted).await?;
+
+        if !self.options.allows_loss {
+            let after = effective_after(&targets, &to_alter_configs(changes.clone()));
+            target::check_key_partitions(topic, existing, &after)?;
+            if compacts(&after) && existing.partitions.len() < topic.partitions.len() {
+                self.check_growth(topic).await?;
+            }
+            let source = (topic, spec.sources.as_slice());
+            target::check_lossless(&self.loss, source, after, topic.partitions.len()).await?;
+        }
+        for (entry, target, source) in lower_limits(&targets, &spec.sources) {
+            let config = &entry.name;
+            if !wanted.contains_key(config) && !before.contains_key(config) {
+                self.reporter.warn(&format!(
+                    "topic '{name}' has {config}={target} in the target and retains less than with \
+                     the source's value {source}"
+                ));
+            }
+        }
+        spec.new.configs = wanted;
+        Ok(changes)
+    }
+
+    /// Fails if a compacted target that needs more partitions has records of its own. A target that
+    /// an earlier run has filled only follows its source.
+    async fn check_growth(&self, topic: &TopicInfo) -> Result<(), ToolError> {
+        if self.is_empty(&topic.name).await == Some(true) {
+            return Ok(());
+        }
+        let tps: Vec<_> = topic.partitions.iter().map(|partition| topic.tp(partition)).collect();
+        let checkpoints = self.from.client.admin().group_offsets(&self.name, Some(&tps)).await?;
+        if !checkpoints.is_empty() {
+            return Ok(());
+        }
+        let message = "the target is compacted and has fewer partitions than the source; with more, \
+             later values and tombstones of its own keys would not replace the old ones";
+        Err(ToolError::new(ToolErrorKind::LossyTarget, message)
+            .hint("delete the target topic first, or copy anyway with --allow-loss"))
+    }
+
+    /// Returns all configs of a target topic, or none if the broker refuses to describe them.
+    async fn describe_target(&self, topic: &TopicName) -> Result<Vec<ConfigEntry>, ClientError> {
+        let admin = self.to.client.admin();
+        // A broker may not know a new topic yet.
+        let attempt = || admin.topic_configs(topic.as_str());
+        match self.to.client.retry("DescribeConfigs", attempt).await {
+            Err(error) if !error.is_retriable() => Ok(Vec::new()),
+            entries => entries,
+        }
+    }
+
+    /// Returns whether the target topic is empty, or `None` if a request fails.
+    async fn is_empty(&self, topic: &TopicName) -> Option<bool> {
+        let tps = offsets::list_partitions(self.to.client, topic.as_str(), None).await.ok()?;
+        let ends = Watermarks::fetch(&self.to.client.admin(), &tps, Isolation::ReadUncommitted)
+            .await
+            .ok()?;
+        Some(tps.iter().all(|tp| ends.of(tp).is_some_and(|(start, end)| start == end)))
+    }
+
+    /// Removes changes that could delete records the target already had, and warns about each. The
+    /// target may be an archive, or the user may have swapped the clusters.
+    async fn protect_existing_records(
+        &self,
+        topic: &TopicName,
+        changes: &mut BTreeMap<String, AlterOp>,
+    ) -> Result<(), ClientError> {
+        if self.had_records.borrow().get(topic) != Some(&true)
+            || !changes.keys().any(|name| affects_retention(name))
+        {
+            return Ok(());
+        }
+
+        let sources = limits_of(self.from.client, topic).await?;
+        let targets = limits_of(self.to.client, topic).await?;
+        for (name, target) in &targets {
+            let source = match changes.remove(name) {
+                Some(AlterOp::Set(value)) => value,
+                // Use the source's effective value, because the target's default may retain less.
+                Some(_) => sources.get(name).unwrap_or(target).clone(),
+                None => continue,
+            };
+            if !retains_less(
+                targets.get(CLEANUP_POLICY).map_or("", String::as_str),
+                name,
+                &source,
+                target,
+            ) {
+                changes.insert(name.clone(), AlterOp::Set(source));
+                continue;
+            }
+
+            // Either policy loses some records, so the user has to choose.
+            let is_lossy =
+                name == CLEANUP_POLICY && expires(&targets) && !source.contains("delete");
+            let but = if is_lossy {
+                " (the current policy deletes records by age or size that the source retains)"
+            } else {
+                ""
+            };
+            self.reporter.warn(&format!(
+                "keeping {name}={target} for topic '{topic}' in the target: the source's value \
+                 {source} might delete records{but}; to apply it, run: klog topic config set{} \
+                 {topic} {}",
+                self.options.target_args,
+                shell_quote(&format!("{name}={source}"))
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the operations that turn `before` into `now`. Overrides that only the target has are
+    /// left alone.
+    async fn changes(
+        &self,
+        topic: &TopicName,
+        before: &Configs,
+        now: &Configs,
+    ) -> Result<BTreeMap<String, AlterOp>, ClientError> {
+        let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
+        let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
+        let unset = before
+            .keys()
+            .filter(|name| !now.contains_key(*name))
+            .map(|name| (name.clone(), AlterOp::Delete));
+        let mut changes = set.chain(unset).collect_map();
+        self.protect_existing_records(topic, &mut changes).await?;
+        Ok(changes)
+    }
+
+    /// Applies the source's current configs to a target that was given `before`. Returns its new
+    /// overrides.
+    fn sync_topic_configs(
+        &self,
+        topic: &TopicName,
+        before: &Configs,
+    ) -> Result<Configs, ClientError> {
+        let sources = self.from.wait(target::source_configs(self.from.client, topic))?;
+        if sources.is_empty() {
+            return Ok(before.clone());
+        }
+        self.to.wait(async {
+            let targets = match self.to.client.admin().topic_configs(topic.as_str()).await {
+                Err(error) if !error.is_retriable() => Vec::new(),
+                entries => entries?,
+            };
+            let now = target::target_configs(&sources, &targets, before);
+            let changes = self.changes(topic, before, &now).await?;
+            self.alter(topic, &changes, false).await?;
+            Ok(now)
+        })
+    }
+
+    pub(super) async fn alter(
+        &self,
+        topic: &TopicName,
+        changes: &BTreeMap<String, AlterOp>,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        self.with_supported(changes, async |changes| {
+            let changes = to_alter_configs(changes);
+            if changes.is_empty() {
+                return Ok(());
+            }
+            self.to
+                .client
+                .admin()
+                .alter_configs(&ConfigResource::topic(topic.as_str()), &changes, validate_only)
+                .await
+        })
+        .await
+    }
+
+    /// Runs `work`, retrying without each config that the target does not support. Brokers name one
+    /// at a time, in the error message.
+    async fn with_supported<T: Clone, R>(
+        &self,
+        topic_configs: &BTreeMap<String, T>,
+        work: impl AsyncFn(BTreeMap<String, T>) -> Result<R, ClientError>,
+    ) -> Result<R, ClientError> {
+        loop {
+            let mut known = topic_configs.clone();
+            known.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
+            let error = match work(known.clone()).await {
+                Ok(result) => return Ok(result),
+                Err(error) => error,
+            };
+            let ClientError::Broker { message: Some(message), .. } = &error else {
+                return Err(error);
+            };
+            let named = message
+                .split_once(UNKNOWN_CONFIG)
+                .and_then(|(_, rest)| rest.split_whitespace().next());
+            let Some(name) = named.filter(|name| known.contains_key(*name)) else {
+                return Err(error);
+            };
+            let is_new = self.unsupported_configs.borrow_mut().insert(name.to_owned());
+            if is_new {
+                self.reporter.warn(&format!(
+                    "the target does not support config {name}; mirroring topics without it"
+                ));
+            }
+        }
+    }
+
+    /// Applies source config changes for the next topics in round-robin order, starting with the
+    /// `urgent` ones.
+    pub(super) fn sync_configs(&self, urgent: &BTreeSet<TopicName>) -> Result<(), ToolError> {
+        let mut queue = self.topic_configs.borrow_mut();
+        queue.make_contiguous().order_by_key(|(topic, _)| !urgent.contains(topic));
+        for _ in 0..queue.len().min(CONFIG_SYNC_TOPICS_MAX.max(urgent.len())) {
+            let Some((topic, before)) = queue.pop_front() else { break };
+            match self.sync_topic_configs(&topic, &before) {
+                Ok(now) => queue.push_back((topic, now)),
+                // The copier detects deleted topics.
+                Err(error) if is_unknown_topic(&error) => queue.push_back((topic, before)),
+                Err(error) => {
+                    // Retry later, in case the permission is granted.
+                    queue.push_back((topic.clone(), before));
+                    self.skip_unless_retriable(
+                        Skipped::Topic(topic.clone()),
+                        ToolError::from(error)
+                            .context(format!("cannot sync configs of topic '{topic}'")),
+                    )?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the overrides that this run applied to a target topic.
+    fn applied_configs(&self, topic: &TopicName) -> Configs {
+        let queue = || {
+            self.topic_configs
+                .borrow()
+                .iter()
+                .find(|(name, _)| name == topic)
+                .map(|(_, topic_configs)| topic_configs.clone())
+        };
+        self.removed_configs.borrow().get(topic).cloned().or_else(queue).unwrap_or_default()
+    }
+
+    /// Removes these topics from the config sync queue.
+    pub(super) fn stop_syncing_configs(&self, topics: &BTreeSet<TopicName>) {
+        let (left, kept): (Vec<_>, Vec<_>) =
+            self.topic_configs.take().into_iter().partition(|(topic, _)| topics.contains(topic));
+        self.topic_configs.replace(kept.into());
+        self.removed_configs
+            .borrow_mut()
+            .extend(left.into_iter().filter(|(_, topic_configs)| !topic_configs.is_empty()));
+    }
+}
+
+fn to_alter_configs(changes: BTreeMap<String, AlterOp>) -> Vec<AlterConfig> {
+    changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect()
+}
+
+fn is_too_many_replicas(error: &ClientError) -> bool {
+    matches!(error.code(), Some(ErrorCode::InvalidReplicationFactor | ErrorCode::PolicyViolation))
+}
+
+/// Returns the effective values of the configs that affect retention.
+async fn limits_of(client: &Client, topic: &TopicName) -> Result<Configs, ClientError> {
+    let entries = client.admin().topic_configs(topic.as_str()).await?;
+    let limits = entries.into_iter().filter(|entry| affects_retention(&entry.name));
+    Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect_map())
+}
+
+/// Returns whether these configs delete records by age or log size.
+fn expires(limits: &Configs) -> bool {
+    let has_limit = limits
+        .iter()
+        .any(|(name, value)| name != CLEANUP_POLICY && retains_less("delete", name, value, "-1"));
+    has_limit && limits.get(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete"))
+}
+
+/// The protocol encodes array lengths as `i32`, so the count always fits.
+pub(super) fn partition_count(topic: &TopicInfo) -> i32 {
+    i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
+}

@@ -1,0 +1,190 @@
+//! Parses the error headers that Spring, Quarkus, Kafka Connect, Kafka Streams (KIP-1034), share
+//! groups (KIP-1191) and `klog consume --dead-letter` add to a dead letter.
+
+use crate::client::Header;
+use crate::records::record::HeaderView;
+
+/// The prefixes of headers that describe a failure, and not the record.
+const ERROR_PREFIXES: [&[u8]; 12] = [
+    b"kafka_dlt-",
+    b"__connect.errors.",
+    b"__streams.errors.",
+    b"__dlq.errors.",
+    b"__klog.errors.",
+    b"kafka_original-",
+    b"kafka_exception-",
+    b"kafka_key-exception-",
+    b"kafka_deliveryAttempt",
+    b"retry_topic-",
+    b"springDeserializerException",
+    b"deserialization-failure-",
+];
+/// The error headers of Spring Cloud Stream and Quarkus that [`field_of`] does not know.
+/// Applications use their prefixes too.
+const OTHER_ERROR_HEADERS: [&[u8]; 6] = [
+    b"x-original-timestamp",
+    b"x-original-timestamp-type",
+    b"x-exception-message",
+    b"x-exception-stacktrace",
+    b"dead-letter-reason",
+    b"dead-letter-cause",
+];
+
+/// The error headers of a record's last failure. The values are not validated.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ErrorHeaders<'a> {
+    /// The framework that wrote the headers. `None` if the record has none that name an origin or
+    /// an error.
+    pub framework: Option<Framework>,
+    pub topic: Option<&'a [u8]>,
+    pub partition: Option<&'a [u8]>,
+    pub offset: Option<&'a [u8]>,
+    error: Option<&'a [u8]>,
+    /// Spring wraps each exception of a listener in the same class, so the root cause is more
+    /// specific.
+    cause: Option<&'a [u8]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Framework {
+    Spring,
+    /// Spring's `@RetryableTopic`, which has its own header names.
+    SpringRetry,
+    SpringCloudStream,
+    /// SmallRye Reactive Messaging, which Quarkus uses.
+    Quarkus,
+    Connect,
+    Streams,
+    ShareGroup,
+    /// `klog consume --dead-letter`.
+    Klog,
+}
+
+enum Field {
+    Topic,
+    Partition,
+    Offset,
+    Error,
+    Cause,
+}
+
+impl<'a> ErrorHeaders<'a> {
+    /// Each failure appends its headers, so the last one of each name wins, and the framework that
+    /// named a topic last. Only Quarkus puts its headers in front of the earlier ones.
+    pub fn parse(headers: impl Iterator<Item = Header<'a>>) -> ErrorHeaders<'a> {
+        let mut all = [ErrorHeaders::default(); 8];
+        let mut last = None;
+        for header in headers {
+            let Some((framework, field)) = field_of(header.key) else { continue };
+            if last.is_none() || matches!(field, Field::Topic) {
+                last = Some(framework);
+            }
+            let found = &mut all[framework as usize];
+            let slot = match field {
+                Field::Topic => &mut found.topic,
+                Field::Partition => &mut found.partition,
+                Field::Offset => &mut found.offset,
+                Field::Error => &mut found.error,
+                Field::Cause => &mut found.cause,
+            };
+            if framework != Framework::Quarkus || slot.is_none() {
+                *slot = header.value;
+            }
+        }
+        last.map_or_else(ErrorHeaders::default, |framework| ErrorHeaders {
+            framework: last,
+            ..all[framework as usize]
+        })
+    }
+
+    /// Returns the exception class, or else the reason. It is empty if the headers have neither.
+    pub fn error(&self) -> &'a [u8] {
+        self.cause.or(self.error).unwrap_or_default()
+    }
+}
+
+fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
+    use Framework::{
+        Connect, Klog, Quarkus, ShareGroup, Spring, SpringCloudStream, SpringRetry, Streams,
+    };
+    Some(match name {
+        b"kafka_dlt-original-topic" => (Spring, Field::Topic),
+        b"kafka_dlt-original-partition" => (Spring, Field::Partition),
+        b"kafka_dlt-original-offset" => (Spring, Field::Offset),
+        b"kafka_dlt-exception-fqcn" | b"kafka_dlt-key-exception-fqcn" => (Spring, Field::Error),
+        b"kafka_dlt-exception-cause-fqcn" => (Spring, Field::Cause),
+        b"kafka_original-topic" => (SpringRetry, Field::Topic),
+        b"kafka_original-partition" => (SpringRetry, Field::Partition),
+        b"kafka_original-offset" => (SpringRetry, Field::Offset),
+        b"kafka_exception-fqcn" | b"kafka_key-exception-fqcn" => (SpringRetry, Field::Error),
+        b"kafka_exception-cause-fqcn" => (SpringRetry, Field::Cause),
+        b"x-original-topic" => (SpringCloudStream, Field::Topic),
+        b"x-original-partition" => (SpringCloudStream, Field::Partition),
+        b"x-original-offset" => (SpringCloudStream, Field::Offset),
+        b"x-exception-fqcn" => (SpringCloudStream, Field::Error),
+        b"dead-letter-topic" => (Quarkus, Field::Topic),
+        b"dead-letter-partition" => (Quarkus, Field::Partition),
+        b"dead-letter-offset" => (Quarkus, Field::Offset),
+        b"dead-letter-exception-class-name" => (Quarkus, Field::Error),
+        b"dead-letter-cause-class-name" => (Quarkus, Field::Cause),
+        b"__connect.errors.topic" => (Connect, Field::Topic),
+        b"__connect.errors.partition" => (Connect, Field::Partition),
+        b"__connect.errors.offset" => (Connect, Field::Offset),
+        b"__connect.errors.exception.class.name" => (Connect, Field::Error),
+        b"__streams.errors.topic" => (Streams, Field::Topic),
+        b"__streams.errors.partition" => (Streams, Field::Partition),
+        b"__streams.errors.offset" => (Streams, Field::Offset),
+        b"__streams.errors.exception" => (Streams, Field::Error),
+        b"__dlq.errors.topic" => (ShareGroup, Field::Topic),
+        b"__dlq.errors.partition" => (ShareGroup, Field::Partition),
+        b"__dlq.errors.offset" => (ShareGroup, Field::Offset),
+        b"__dlq.errors.message" => (ShareGroup, Field::Error),
+        b"__klog.errors.topic" => (Klog, Field::Topic),
+        b"__klog.errors.partition" => (Klog, Field::Partition),
+        b"__klog.errors.offset" => (Klog, Field::Offset),
+        b"__klog.errors.message" => (Klog, Field::Error),
+        _ => return None,
+    })
+}
+
+/// Returns whether a redrive removes the header.
+pub fn is_error_header(name: &[u8]) -> bool {
+    field_of(name).is_some()
+        || OTHER_ERROR_HEADERS.contains(&name)
+        || ERROR_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Returns whether the headers name an original topic.
+pub fn is_dead_letter(headers: &[HeaderView<'_>]) -> bool {
+    headers.iter().any(|header| matches!(field_of(header.name), Some((_, Field::Topic))))
+}
+
+/// Returns the number in one of the headers that Spring writes in binary.
+pub fn binary_number(header: &HeaderView<'_>) -> Option<i64> {
+    let name = [&b"kafka_dlt-"[..], b"kafka_", b"x-"]
+        .into_iter()
+        .find_map(|prefix| header.name.strip_prefix(prefix))
+        .unwrap_or(header.name);
+    match name {
+        b"original-partition"
+        | b"original-offset"
+        | b"original-timestamp"
+        | b"deliveryAttempt"
+        | b"retry_topic-attempts"
+        | b"retry_topic-backoff-timestamp"
+        | b"retry_topic-original-timestamp" => number(header.value?),
+        _ => None,
+    }
+}
+
+/// Parses decimal text, or a big-endian integer of up to 8 bytes. Every realistic binary value
+/// starts with a byte that is not printable.
+pub fn number(bytes: &[u8]) -> Option<i64> {
+    let first = *bytes.first()?;
+    if (b' '..=b'~').contains(&first) {
+        return str::from_utf8(bytes).ok()?.parse().ok();
+    }
+    let mut padded = [if first < 0x80 { 0 } else { 0xff }; 8];
+    padded[8usize.checked_sub(bytes.len())?..].copy_from_slice(bytes);
+    Some(i64::from_be_bytes(padded))
+}

@@ -1,0 +1,248 @@
+//! Sends dead letters back to the topics that they came from, each at most once.
+//!
+//! [`Redrive::plan`] reads the dead-letter topic, applies the filter and checks every selected
+//! record, without writing anything. [`Redrive::send`] reads the selected offsets again and sends
+//! them in transactions, together with the updates of the ledger.
+
+mod headers;
+mod ledger;
+mod newer_state;
+mod originals;
+mod plan;
+mod send;
+mod target;
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use crate::client::{Consumer, ConsumerRecord, Fetched, Isolation, TopicInfo};
+use crate::records::offset_expr::OffsetRange;
+use crate::records::text::excerpt;
+use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind, offsets};
+use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+pub(crate) use headers::{ErrorHeaders, is_error_header};
+pub use headers::{binary_number, is_dead_letter};
+use ledger::OffsetSet;
+use newer_state::{LetterId, NewerState};
+use target::Target;
+
+/// Which dead letters to send, and where.
+#[derive(Clone, Debug)]
+pub struct RedriveParams {
+    /// The dead-letter topic.
+    pub topic: TopicName,
+    /// The target of all records. `None` sends each to the topic in its headers.
+    pub to: Option<TopicName>,
+    /// The partitions to read. `None` means all.
+    pub partitions: Option<BTreeSet<i32>>,
+    /// The offsets or times to read.
+    pub range: OffsetRange,
+    /// The [`Redrive::ends`] of an earlier plan. Later records are then left out.
+    pub ends: Option<Vec<Offset>>,
+    /// Whether to include the records that earlier runs have sent.
+    pub again: bool,
+    /// Whether to send the records that may replace newer state in a compacted target.
+    pub overwrite: bool,
+}
+
+/// A checked selection of dead letters. The client must have the
+/// [`CLIENT_PROPERTIES`](crate::tools::copy::CLIENT_PROPERTIES) of a copy, except that its isolation level
+/// is free: it applies only to dead letters and originals.
+#[derive(Debug)]
+pub struct Redrive {
+    /// The records to send, sorted by target and then by decreasing count.
+    pub counts: Vec<RedriveCount>,
+    /// The number of records in the range that earlier runs have sent, whether or not they match
+    /// the filter.
+    pub already_sent: u64,
+    /// The number of records that may replace newer state. `counts` includes them only with
+    /// [`RedriveParams::overwrite`].
+    pub outdated: u64,
+    /// The topics that are read besides the dead-letter topic and its ledger, sorted.
+    pub also_read: Vec<TopicName>,
+    /// The offset before which the plan ends, by partition index.
+    pub ends: Vec<Offset>,
+    params: RedriveParams,
+    source: TopicInfo,
+    targets: Vec<Target>,
+    newer_state: NewerState,
+    /// By partition index. The sets may include offsets without a record.
+    selected: Vec<OffsetSet>,
+}
+
+/// The number of records with one target and one error.
+#[derive(Clone, Debug)]
+pub struct RedriveCount {
+    /// The target topic.
+    pub target: TopicName,
+    /// The exception class, or a share group's reason. Empty if the headers have neither.
+    pub error: String,
+    /// The number of records.
+    pub records: u64,
+}
+
+/// The result of [`Redrive::send`].
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RedriveOutcome {
+    /// The number of records in committed transactions.
+    pub sent: u64,
+    /// [`Redrive::already_sent`], plus the records that another run has sent since the plan was
+    /// made.
+    pub already_sent: u64,
+    /// The number of records that were not sent because they may replace newer state.
+    pub held_back: u64,
+    /// False if the run was cancelled.
+    pub is_complete: bool,
+}
+
+impl Redrive {
+    /// Returns the number of records to send.
+    pub fn records(&self) -> u64 {
+        self.counts.iter().map(|count| count.records).sum()
+    }
+
+    /// Returns the outcome of a run that sends nothing.
+    pub fn outcome_before_sending(&self) -> RedriveOutcome {
+        let held_back = if self.params.overwrite { 0 } else { self.outdated };
+        RedriveOutcome { sent: 0, already_sent: self.already_sent, held_back, is_complete: true }
+    }
+
+    /// Returns the name of a dead letter's target, which may be invalid.
+    fn target_name<'a>(&'a self, errors: &ErrorHeaders<'a>) -> Option<&'a [u8]> {
+        self.params.to.as_ref().map(|to| to.as_str().as_bytes()).or(errors.topic)
+    }
+
+    /// Returns the index in `targets`.
+    fn target_index(&self, errors: &ErrorHeaders<'_>) -> Option<usize> {
+        let name = self.target_name(errors)?;
+        self.targets.iter().position(|target| target.info.name.as_str().as_bytes() == name)
+    }
+}
+
+/// Returns the recorded partition of a dead letter that returns to its original topic.
+fn recorded_partition(
+    errors: &ErrorHeaders<'_>,
+    target: &TopicInfo,
+) -> Result<Option<PartitionIndex>, ToolError> {
+    if errors.topic != Some(target.name.as_str().as_bytes()) {
+        return Ok(None);
+    }
+    let Some(header) = errors.partition else {
+        return Ok(None);
+    };
+    let Some(number) = headers::number(header).and_then(|number| i32::try_from(number).ok()) else {
+        return Err(cannot_redrive(format!(
+            "its original partition '{}' is not a number",
+            excerpt(header)
+        )));
+    };
+    // Kafka Streams writes -1 if it does not know the partition.
+    match PartitionIndex::new(number) {
+        Some(partition) if target.partition(partition).is_none() => Err(cannot_redrive(format!(
+            "its original partition {}-{partition} does not exist",
+            target.name
+        ))
+        .hint("add partitions with 'klog topic grow', or choose another topic with --to")),
+        partition => Ok(partition),
+    }
+}
+
+/// Removes sorted dead letters from a selection, and returns how many of them it had.
+fn remove_letters(selected: &mut [OffsetSet], letters: &[LetterId]) -> u64 {
+    let mut removed = 0;
+    for letters in letters.chunk_by(|a, b| a.partition == b.partition) {
+        let set = &mut selected[letters[0].partition];
+        let offsets: Vec<Offset> = letters
+            .iter()
+            .map(|letter| letter.offset)
+            .filter(|offset| set.contains(*offset))
+            .collect();
+        removed += offsets.len() as u64;
+        set.remove(&offsets);
+    }
+    removed
+}
+
+/// Returns whether a topic holds the state of a broker, a registry or klog. A redrive neither
+/// copies from nor writes to such a topic.
+pub(crate) fn is_reserved(name: &TopicName) -> bool {
+    name.as_str().starts_with("__")
+        || name.as_str() == crate::tools::admin::state_topics::SCHEMAS_TOPIC
+}
+
+fn cannot_redrive(message: impl Into<String>) -> ToolError {
+    ToolError::new(ToolErrorKind::CannotRedrive, message)
+}
+
+fn missing_original(reason: &str) -> ToolError {
+    cannot_redrive(format!("it has only headers, and its original is unavailable: {reason}"))
+        .hint("leave such records out with -o, --grep or --jq")
+}
+
+/// Adds the position of the dead letter to its error.
+fn at_record(error: ToolError, tp: &TopicPartition, offset: Offset) -> ToolError {
+    error.context(format!("cannot redrive {tp}, offset {offset}"))
+}
+
+fn index_of(tp: &TopicPartition) -> usize {
+    tp.partition.get().unsigned_abs() as usize
+}
+
+type RecordVisitor<'a> = dyn FnMut(&Fetched, &ConsumerRecord<'_>) -> Result<(), ToolError> + 'a;
+/// Receives a fetch and the end of its range.
+type FetchVisitor<'a> = dyn FnMut(&Fetched, Offset) -> Result<(), ToolError> + 'a;
+
+/// Visits the records of the ranges until `visit` fails.
+fn read_records(
+    endpoint: Endpoint<'_>,
+    ranges: Ranges,
+    isolation: Isolation,
+    reporter: &dyn Reporter,
+    visit: &mut RecordVisitor<'_>,
+) -> Result<(), ToolError> {
+    let mut consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
+    read_fetches(endpoint, &mut consumer, ranges, reporter, &mut |fetched, end| {
+        offsets::warn_discontinuity(reporter, fetched, Some(end));
+        let flow = fetched.for_each(|record| {
+            if record.offset >= end {
+                return ControlFlow::Break(Ok(()));
+            }
+            match visit(fetched, record) {
+                Ok(()) => ControlFlow::Continue(()),
+                Err(error) => ControlFlow::Break(Err(error)),
+            }
+        })?;
+        flow.break_value().unwrap_or(Ok(()))
+    })
+}
+
+/// Fails after a truncation, because offsets then no longer identify the same records.
+fn read_fetches(
+    endpoint: Endpoint<'_>,
+    consumer: &mut Consumer,
+    ranges: Ranges,
+    reporter: &dyn Reporter,
+    visit: &mut FetchVisitor<'_>,
+) -> Result<(), ToolError> {
+    let truncated = |tp: &TopicPartition| {
+        ToolError::new(
+            ToolErrorKind::SourceTruncated,
+            format!("{tp} was truncated while it was read"),
+        )
+        .hint("run the command again")
+    };
+    let mut reader = endpoint.wait(RangeReader::start(consumer, ranges))?;
+    while !reader.is_done() {
+        match endpoint.wait(reader.next(consumer, reporter))? {
+            Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
+                return Err(truncated(fetched.tp()));
+            }
+            Some(RangeEvent::Records { fetched, end }) => visit(&fetched, end)?,
+            Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp)),
+            Some(RangeEvent::Failed { error, was_finished: false, .. }) => return Err(error.into()),
+            Some(RangeEvent::Failed { was_finished: true, .. }) | None => {}
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,21 @@
+//! Building blocks for tools that work against any Kafka cluster: reading ranges of records,
+//! administration and copying.
+//!
+//! They do not parse arguments, print or exit. They return [`ToolError`] and send diagnostics to a
+//! [`Reporter`].
+
+pub mod admin;
+mod cancellation;
+pub mod checkpoint;
+pub mod copy;
+mod endpoint;
+pub mod log_end;
+pub mod offset_map;
+pub mod offsets;
+pub mod read;
+mod reporter;
+
+pub use crate::records::{ToolError, ToolErrorKind};
+pub use cancellation::CancellationToken;
+pub use endpoint::Endpoint;
+pub use reporter::Reporter;

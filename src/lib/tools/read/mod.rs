@@ -1,0 +1,5 @@
+//! Reads ranges of records, by offset, by time or backward from the end.
+
+pub mod backward_search;
+pub mod range_reader;
+pub mod time_range;
