@@ -12,9 +12,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use klog::broker::log::{Log, LogConfig, RecoveryParams, Shutdown, ValidBatch};
-use klog::config::{Layers, Settings, TopicConfig};
-use klog::protocol::records::{BatchBuilder, BatchOptions, HEADER_LEN};
+use klog::internal::broker::log::{Log, LogConfig, RecoveryParams, Shutdown, ValidBatch};
+use klog::internal::config::{Layers, Settings, TopicConfig};
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, HEADER_LEN};
 use klog::types::{LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
 
 const NOW: WallMs = WallMs(1_700_000_000_000);

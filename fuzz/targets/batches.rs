@@ -1,7 +1,7 @@
 //! Fuzzes record batches. Decompressing and iterating them must yield records or an error.
 #![no_main]
 
-use klog::protocol::records::split_batches;
+use klog::internal::protocol::records::split_batches;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for batch in split_batches(bytes).flatten() {

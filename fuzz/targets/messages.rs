@@ -3,9 +3,9 @@
 #![no_main]
 
 use bytes::Bytes;
-use klog::protocol::api::ApiKey;
-use klog::protocol::codec::Reader;
-use klog::protocol::header::RequestHeader;
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::codec::Reader;
+use klog::internal::protocol::header::RequestHeader;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let frame = Bytes::copy_from_slice(bytes);

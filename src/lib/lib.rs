@@ -7,22 +7,25 @@
 pub mod broker;
 pub mod client;
 pub mod cluster;
-pub mod config;
+mod config;
 #[cfg(feature = "console")]
-pub mod console;
+#[allow(missing_docs, reason = "only `internal` exports it")]
+mod console;
 mod host;
+#[doc(hidden)]
+pub mod internal;
 mod net;
-pub mod os;
-pub mod protocol;
+mod os;
+mod protocol;
 #[cfg(feature = "console")]
-pub mod records;
+mod records;
 #[cfg(feature = "registry")]
-pub mod registry;
+mod registry;
 #[cfg(feature = "registry")]
-pub mod schema;
-pub mod security;
+mod schema;
+mod security;
 #[cfg(test)]
 mod sim;
 #[cfg(feature = "console")]
-pub mod tools;
+mod tools;
 pub mod types;

@@ -9,87 +9,164 @@ mod imports;
 mod json_paths;
 mod lexer;
 
+use std::borrow::Borrow;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use self::imports::{absolute_paths, code_of};
 use self::lexer::blank;
 
-/// A file of module X may name `crate::Y` only if X's row lists Y. The modules between `log` and
-/// `txn` do not import each other.
+/// A file belongs to the innermost module with a row, and may name only the modules in that row.
+/// Listing a module does not allow its children that have rows of their own.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host", &[]),
     ("types", &["host"]),
     ("os", &["host", "types"]),
-    ("accept", &["host", "types", "os"]),
-    ("wire", &["types"]),
+    ("protocol", &["types"]),
     ("config", &["types"]),
-    ("access", &["types"]),
-    ("fault", &["types", "wire"]),
-    ("schema", &["types"]),
-    ("log", &["host", "types", "os", "wire", "config"]),
-    ("replica", &["types", "config"]),
-    ("raft", &["host", "types", "os", "wire", "config"]),
-    ("controller", &["types", "wire", "config", "access"]),
-    ("group", &["types", "wire", "config", "access"]),
-    ("txn", &["types", "wire", "config"]),
-    ("share", &["types", "wire", "config"]),
-    ("partition", &["types", "os", "wire", "log", "replica", "controller"]),
-    ("inspect", &["types", "os", "wire", "log", "raft"]),
-    ("client", &["host", "types", "os", "wire", "config", "access"]),
+    ("security", &["types"]),
+    ("security::tls", &["host", "types", "config", "security"]),
+    ("net", &["host", "types", "security", "security::tls"]),
+    ("net::accept", &["host", "types", "os"]),
+    ("net::http_server", &["host", "os", "security::tls", "net::accept"]),
+    ("client", &["host", "types", "os", "protocol", "config", "security", "security::tls", "net"]),
+    ("broker::peer", &["host", "types", "os", "protocol", "net"]),
+    ("broker::fault", &["types", "protocol"]),
+    ("broker::log", &["host", "types", "os", "protocol", "config"]),
+    ("broker::replica", &["types", "config"]),
+    ("broker::quorum", &["host", "types", "os", "protocol", "config"]),
+    ("broker::controller", &["types", "protocol", "config", "security"]),
+    ("broker::coordinator", &[]),
+    ("broker::coordinator::group", &["types", "protocol", "config", "security"]),
+    ("broker::coordinator::txn", &["types", "protocol", "config"]),
+    ("broker::coordinator::share", &["types", "protocol", "config"]),
+    (
+        "broker::partition",
+        &["types", "os", "protocol", "broker::log", "broker::replica", "broker::controller"],
+    ),
+    ("broker::inspect", &["types", "os", "protocol", "broker::log", "broker::quorum"]),
     (
         "broker",
         &[
             "host",
             "types",
             "os",
-            "accept",
-            "wire",
+            "protocol",
             "config",
-            "access",
-            "fault",
-            "log",
-            "replica",
-            "raft",
-            "controller",
-            "group",
-            "txn",
-            "share",
-            "partition",
+            "security",
+            "security::tls",
+            "net",
+            "net::accept",
             "client",
+            "broker::peer",
+            "broker::fault",
+            "broker::log",
+            "broker::replica",
+            "broker::quorum",
+            "broker::controller",
+            "broker::coordinator::group",
+            "broker::coordinator::txn",
+            "broker::coordinator::share",
+            "broker::partition",
         ],
     ),
-    ("toolkit", &["types", "os", "config", "schema", "client"]),
-    ("http", &["host", "os", "accept", "client"]),
-    ("registry", &["types", "os", "config", "schema", "client", "http"]),
-    ("cluster", &["types", "os", "accept", "wire", "config", "fault", "log", "client", "broker"]),
-    ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
+    ("schema", &["types"]),
+    ("records", &["types", "client", "schema"]),
+    ("registry", &["types", "os", "config", "net", "net::http_server", "client", "schema"]),
+    ("tools", &["types", "os", "config", "client", "schema", "records"]),
+    ("tools::read", &["types", "os", "config", "client", "schema", "records", "tools"]),
+    (
+        "tools::admin",
+        &["types", "os", "config", "client", "schema", "records", "tools", "tools::read"],
+    ),
+    (
+        "tools::copy",
+        &[
+            "types",
+            "os",
+            "config",
+            "client",
+            "schema",
+            "records",
+            "tools",
+            "tools::read",
+            "tools::admin",
+        ],
+    ),
+    (
+        "cluster",
+        &[
+            "types",
+            "os",
+            "protocol",
+            "config",
+            "net::accept",
+            "client",
+            "broker::peer",
+            "broker::fault",
+            "broker::log",
+            "broker",
+        ],
+    ),
+    (
+        "console",
+        &[
+            "types",
+            "os",
+            "net::http_server",
+            "client",
+            "schema",
+            "records",
+            "registry",
+            "tools",
+            "tools::read",
+            "tools::admin",
+            "tools::copy",
+            "cluster",
+        ],
+    ),
     (
         "sim",
         &[
             "host",
-            "fault",
-            "inspect",
-            "client",
-            "broker",
             "types",
             "os",
-            "wire",
+            "protocol",
             "config",
-            "log",
-            "replica",
-            "raft",
-            "controller",
-            "group",
-            "txn",
-            "share",
-            "partition",
+            "client",
+            "broker::peer",
+            "broker::fault",
+            "broker::log",
+            "broker::replica",
+            "broker::quorum",
+            "broker::controller",
+            "broker::coordinator::group",
+            "broker::coordinator::txn",
+            "broker::coordinator::share",
+            "broker::partition",
+            "broker::inspect",
+            "broker",
         ],
     ),
 ];
 /// The library modules that the binary may import.
 const BINARY_MAY_IMPORT: &[&str] = &[
-    "types", "os", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema",
-    "registry", "console",
+    "types",
+    "os",
+    "config",
+    "client",
+    "broker::peer",
+    "broker::inspect",
+    "broker",
+    "schema",
+    "records",
+    "registry",
+    "tools",
+    "tools::read",
+    "tools::admin",
+    "tools::copy",
+    "cluster",
+    "console",
 ];
 /// The modules of the binary. Each may import only those before it.
 const BINARY_ORDER: &[&str] = &[
@@ -106,11 +183,33 @@ const BINARY_ORDER: &[&str] = &[
     "main",
 ];
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
-const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
+const CORES: &[&str] = &[
+    "security",
+    "broker::replica",
+    "broker::quorum",
+    "broker::controller",
+    "broker::coordinator::group",
+    "broker::coordinator::txn",
+    "broker::coordinator::share",
+];
 /// Modules in which futures may be awaited.
 const ASYNC: &[&str] = &[
-    "host", "accept", "sim", "client", "broker", "cluster", "toolkit", "http", "registry",
+    "host",
+    "security::tls",
+    "net",
+    "net::accept",
+    "net::http_server",
+    "client",
+    "broker::peer",
+    "broker",
+    "registry",
+    "tools",
+    "tools::read",
+    "tools::admin",
+    "tools::copy",
+    "cluster",
     "console",
+    "sim",
 ];
 /// Parts of names that exist only on some systems. `.ci/macos` finds any others, but takes minutes.
 const SYSTEM_SPECIFIC: &[&str] = &[
@@ -150,7 +249,8 @@ const LINES_MAX: usize = 1000;
 struct Source {
     /// The path relative to the package root.
     path: String,
-    /// Its top-level library module. Empty for files outside the library.
+    /// Its row in [`MAY_IMPORT`]. Empty for the crate's root, `internal` and files outside the
+    /// library.
     module: String,
     text: String,
     /// The numbered lines before any inline test module, with comments and strings blanked. Empty
@@ -162,11 +262,10 @@ impl Source {
     fn read(root: &Path, file: &Path) -> Source {
         let path = file.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
         let text = fs::read_to_string(file).unwrap();
-        let module = path
-            .strip_prefix("src/lib/")
-            .and_then(|rest| rest.split_once('/'))
-            .map_or("", |(module, _)| module)
-            .to_owned();
+        let module = match path.strip_prefix("src/lib/") {
+            Some(inside) if inside.contains('/') => row_of(&module_path(inside)),
+            _ => String::new(),
+        };
         let tests_alone =
             path.starts_with("tests/") || path.contains("/tests/") || is_test_module(file);
         let end = text
@@ -186,6 +285,30 @@ impl Source {
             }
         }
     }
+}
+
+/// Returns the module path of a file, which is given relative to `src/lib`.
+fn module_path(file: &str) -> Vec<&str> {
+    file.trim_end_matches(".rs").split('/').filter(|part| *part != "mod").collect()
+}
+
+/// Returns the innermost module of `path` that has a row in [`MAY_IMPORT`], or else its first part.
+fn row_of(path: &[impl Borrow<str>]) -> String {
+    let mut enclosing = (1..=path.len()).rev().map(|len| path[..len].join("::"));
+    let row = enclosing.find(|module| MAY_IMPORT.iter().any(|(row, _)| row == module));
+    row.unwrap_or_else(|| path.first().map_or("", |first| first.borrow()).to_owned())
+}
+
+/// Returns the rows of everything that `code` names by a path that starts with `root`.
+fn rows_named(code: &str, root: &str) -> Vec<String> {
+    let mut code = code.replace("$crate::", "other::");
+    for start in ["crate::", "super::", "self::"].into_iter().filter(|start| *start != root) {
+        code = code.replace(start, "other::");
+    }
+    let paths = absolute_paths(&[], &code.replace(root, "crate::"));
+    let row =
+        |path: &Vec<String>| row_of(path.strip_prefix(&["internal".to_owned()]).unwrap_or(path));
+    paths.iter().map(row).collect()
 }
 
 /// Returns whether the parent module declares this file under `#[cfg(test)]`.
@@ -297,7 +420,11 @@ fn tidy_layers_hold() {
             ));
             continue;
         };
-        for name in modules_named(&blank(&source.text), "crate::") {
+        let own_path = module_path(source.path.trim_start_matches("src/lib/"));
+        let outside_tests = absolute_paths(&own_path, &code_of(source).replace("$crate", "other"));
+        let mut names = rows_named(&blank(&source.text), "crate::");
+        names.extend(outside_tests.iter().map(|path| row_of(path)));
+        for name in names {
             if name != *module && !allowed.contains(&name.as_str()) {
                 bad.push(format!("{}: {module} may not import {name}", source.path));
             }
@@ -310,13 +437,22 @@ fn tidy_layers_hold() {
         }
     }
     for source in sources("src/bin") {
-        for name in modules_named(&blank(&source.text), "klog::") {
+        for name in rows_named(&blank(&source.text), "klog::") {
             if !BINARY_MAY_IMPORT.contains(&name.as_str()) {
                 bad.push(format!("{}: the binary may not import {name}", source.path));
             }
         }
     }
     assert_none(bad);
+}
+
+#[test]
+fn tidy_rows_list_only_rows_above() {
+    for (at, (module, allowed)) in MAY_IMPORT.iter().enumerate() {
+        for name in *allowed {
+            assert!(MAY_IMPORT[..at].iter().any(|(row, _)| row == name), "{module}: {name}");
+        }
+    }
 }
 
 #[test]
@@ -376,8 +512,8 @@ fn tidy_banned_constructs_are_absent() {
             source.ban("println!(", "is for the binary", &mut bad);
         }
         if !may_await {
-            source.ban("async fn", "is for broker, client, cluster and toolkit", &mut bad);
-            source.ban(".await", "is for broker, client, cluster and toolkit", &mut bad);
+            source.ban("async fn", "is only for the modules in `ASYNC`", &mut bad);
+            source.ban(".await", "is only for the modules in `ASYNC`", &mut bad);
         }
         if is_core {
             for pattern in [
@@ -452,9 +588,11 @@ fn tidy_files_are_short_and_have_a_module_comment() {
 
 #[test]
 fn tidy_helpers_parse_source_correctly() {
-    let text = "use crate::{types::{A, B}, wire::C};\nlet x = crate::log::Log; $crate::no; // \
+    let text = "use crate::{types::{A, B}, protocol::C};\nlet x = crate::log::Log; $crate::no; // \
          crate::never";
-    assert_eq!(modules_named(&blank(text), "crate::"), ["types", "wire", "log"]);
+    assert_eq!(modules_named(&blank(text), "crate::"), ["types", "protocol", "log"]);
+    let text = "use klog::internal::broker::{Node, log::Log}; use crate::args; klog::types::A";
+    assert_eq!(rows_named(text, "klog::"), ["broker", "broker::log", "types"]);
     assert_eq!(blank("a(\"b > \\\" c\") // d"), "a(\"        \") \n");
     let source = |path: &str, text: &str| Source {
         path: path.to_owned(),
@@ -462,7 +600,7 @@ fn tidy_helpers_parse_source_correctly() {
         text: String::new(),
         code: vec![(1, text.to_owned())],
     };
-    assert!(climbs_out(&source("src/lib/log/mod.rs", "use super::wire::X;")));
-    assert!(!climbs_out(&source("src/lib/log/segment.rs", "use super::index::X;")));
-    assert!(climbs_out(&source("src/lib/log/segment.rs", "use super::super::wire::X;")));
+    assert!(climbs_out(&source("src/lib/os/mod.rs", "use super::protocol::X;")));
+    assert!(!climbs_out(&source("src/lib/os/segment.rs", "use super::index::X;")));
+    assert!(climbs_out(&source("src/lib/os/segment.rs", "use super::super::protocol::X;")));
 }

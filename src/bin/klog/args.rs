@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Isolation, Property};
-pub use klog::config::items;
-use klog::records::time::parse_duration;
-use klog::types::{BrokerId, limits};
+pub use klog::internal::config::items;
+use klog::internal::records::time::parse_duration;
+use klog::internal::types::limits;
+use klog::types::BrokerId;
 use regex::Regex;
 
 use crate::error::Failure;

@@ -46,7 +46,7 @@ pub fn root() -> Subcommand {
     ])
     .complete("profile", Names::Profiles)
     .complete("property", Names::Properties)
-    .complete("set", Names::Configs(klog::config::Scope::Broker))
+    .complete("set", Names::Configs(klog::internal::config::Scope::Broker))
     .complete("deserializer", Names::Fixed(fixed_values::DESERIALIZERS))
     .subcommands(cmd::all().into_iter().chain([
         completions::command(),
@@ -153,7 +153,7 @@ fn typed_names(subcommand: &Subcommand, matches: &ArgMatches) -> Vec<String> {
 
 /// Prints a message when the subcommand waits for a local cluster's lock.
 fn report_lock_waits(out: Output) {
-    klog::cluster::on_lock_wait(move |message| {
+    klog::internal::cluster::on_lock_wait(move |message| {
         // A message would corrupt the screen of a full-screen subcommand.
         if !crossterm::terminal::is_raw_mode_enabled().unwrap_or(false) {
             out.info(message);

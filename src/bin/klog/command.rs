@@ -2,7 +2,7 @@
 //! generated from it.
 
 use clap::{Arg, ArgMatches, Command};
-use klog::config::Scope as ConfigScope;
+use klog::internal::config::Scope as ConfigScope;
 
 use crate::context::Context;
 use crate::error::acls::RequiredAcls;

@@ -14,7 +14,7 @@ use std::io;
 
 use klog::client::{ClientError, ConfigError};
 use klog::cluster::ClusterError;
-use klog::tools::ToolError;
+use klog::internal::tools::ToolError;
 
 pub use self::client::{from_client, from_config_request};
 use self::hints::Hint;

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    klog::cluster::follow_owner_as_service();
+    klog::internal::cluster::follow_owner_as_service();
     let args = expand_symlink_name(std::env::args_os().collect());
     let code = cli::run(args);
     if code != ExitCode::SUCCESS {

@@ -13,8 +13,8 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::process::ExitCode;
 
-use klog::tools::Reporter;
-use klog::types::visible;
+use klog::internal::tools::Reporter;
+use klog::internal::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use nix::unistd::{getpgrp, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

@@ -13,9 +13,9 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use klog::client::{Client, ClientError, ConfigEntry, Isolation, Topics};
 use klog::cluster::Home;
-use klog::records::offset_expr::OffsetExpr;
-use klog::tools::Endpoint;
-use klog::tools::offsets::{self, Watermarks};
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::Endpoint;
+use klog::internal::tools::offsets::{self, Watermarks};
 use klog::types::{Offset, TopicName, TopicPartition};
 use tokio::runtime::{Builder, Runtime};
 

@@ -182,3 +182,17 @@ fn canonical(address: &str) -> String {
         Some(_) | None => address.to_ascii_lowercase(),
     }
 }
+
+/// Normalizes a `bootstrap.servers` entry to `host:port`: removes any `PROTOCOL://` prefix, and
+/// adds port 9092 if there is none.
+pub fn with_port(server: &str) -> String {
+    let server = server.rsplit_once("://").map_or(server, |(_, server)| server);
+    let is_bare_ipv6 = !server.starts_with('[') && server.matches(':').count() > 1;
+    if is_bare_ipv6 {
+        join_host_port(server, 9092)
+    } else if HostPort::parse(server).is_some() {
+        server.to_owned()
+    } else {
+        format!("{server}:9092")
+    }
+}

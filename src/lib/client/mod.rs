@@ -126,19 +126,19 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 
-mod address_map;
+pub(crate) mod address_map;
 mod admin;
-mod concurrent;
+pub(crate) mod concurrent;
 mod config;
 mod connection;
 mod connector;
-mod consumer;
+pub(crate) mod consumer;
 mod coordinator;
 mod diagnostics;
 mod error;
 #[cfg(test)]
 mod fake;
-mod internal_topics;
+pub(crate) mod internal_topics;
 mod metadata;
 mod pool;
 mod producer;
@@ -152,16 +152,17 @@ mod target;
 mod unresponsive;
 
 pub use crate::protocol::api::ApiKey;
-pub use crate::protocol::api::k19_create_topics::TOPIC_DEFAULTS;
 pub use crate::protocol::error::ErrorCode;
-pub use crate::protocol::group_records::OffsetCommitValue;
+pub(crate) use crate::protocol::group_records::OffsetCommitValue;
 pub use crate::protocol::records::{Compression, ControlType, Header, Headers, TimestampType};
-pub use crate::protocol::txn_records::TransactionLogValue;
+pub(crate) use crate::protocol::txn_records::TransactionLogValue;
+pub(crate) use crate::security::CLUSTER_NAME;
 pub use crate::security::tls::{KeyStore, StoreSource, TrustStore};
 pub use crate::security::{
-    Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, Mechanism, Password, PatternFilter,
-    PatternType, Permission, ResourceKind,
+    Acl, AclEntry, AclFilter, AclOperation, Mechanism, Password, PatternFilter, PatternType,
+    Permission, ResourceKind,
 };
+pub(crate) use address_map::with_port;
 pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, BrokerErrors, ClusterInfo, CommittedOffset,
     ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym, CreatedTopic,
@@ -170,7 +171,7 @@ pub use admin::{
     QuotaOwner, Reassignment, ScramCredential, ShareOffset, TransactionFilter, TransactionInfo,
     TransactionListing,
 };
-pub use concurrent::{concurrently, try_concurrently};
+pub(crate) use concurrent::{concurrently, try_concurrently};
 pub use config::{
     Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset,
     Partitioner, ProducerConfig,
@@ -180,14 +181,12 @@ pub use consumer::share::{
     AcknowledgeType, ShareConsumer, ShareDelivery, ShareEvent, ShareRecords,
 };
 pub use consumer::{
-    BatchInfo, CONSUMER_PROTOCOL, CommitResults, Consumer, ConsumerRecord, Event, Fetched,
-    FetchedBatch, PartitionOffsets, Position, StoredBatch,
+    BatchInfo, CommitResults, Consumer, ConsumerRecord, Event, Fetched, FetchedBatch,
+    PartitionOffsets, Position,
 };
 pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, CredentialFailure};
 pub use error::{ClientError, ConfigError, FailedAttempt};
-pub use internal_topics::{
-    GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC,
-};
+pub(crate) use internal_topics::{GROUPS_TOPIC, GroupState, InternalRecord, TRANSACTIONS_TOPIC};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
 pub use producer::{
     DeliveryReport, NO_TIMESTAMP, NewRecord, Producer, PushError, RecordMetadata, RetryStatus,
@@ -196,12 +195,10 @@ pub use producer::{
 pub use properties::{PROPERTIES, Property};
 pub use route::RouteConfig;
 pub use sasl::CredentialSource;
-pub use security::{
-    LoginMechanism, OAuthConfig, SecurityConfig, ignored_login_options, login_module_properties,
-};
+pub use security::{LoginMechanism, OAuthConfig, SecurityConfig};
 
 use crate::protocol::api::k03_metadata::{MetadataRequest, RequestTopic};
-use crate::types::{BrokerId, HostPort, LeaderEpoch, TopicName, TopicPartition, join_host_port};
+use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
 pub(crate) use connection::Connection;
 use connector::Connector;
 use pool::{ConnectionClass, ConnectionSlot, Endpoint};
@@ -506,20 +503,6 @@ impl Client {
             }
         });
         is_changed
-    }
-}
-
-/// Normalizes a `bootstrap.servers` entry to `host:port`: removes any `PROTOCOL://` prefix, and
-/// adds port 9092 if there is none.
-pub fn with_port(server: &str) -> String {
-    let server = server.rsplit_once("://").map_or(server, |(_, server)| server);
-    let is_bare_ipv6 = !server.starts_with('[') && server.matches(':').count() > 1;
-    if is_bare_ipv6 {
-        join_host_port(server, 9092)
-    } else if HostPort::parse(server).is_some() {
-        server.to_owned()
-    } else {
-        format!("{server}:9092")
     }
 }
 

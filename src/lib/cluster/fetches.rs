@@ -48,8 +48,6 @@ pub struct ConsumerFetch {
     pub fetch_offset: i64,
     /// Whether the partition got an error, for example because the offset was out of range.
     pub has_failed: bool,
-    /// Whether the consumer stops at the last stable offset.
-    pub is_read_committed: bool,
     /// How long the node may delay the fetch. An idle consumer fetches again after this time.
     pub max_wait: Duration,
     /// When the request arrived. An incremental request counts for all partitions of its session.
@@ -142,7 +140,6 @@ fn fetches_of(
             tp: TopicPartition { topic, partition: PartitionIndex::new(partition.index)? },
             fetch_offset: partition.fetch_offset,
             has_failed: partition.has_failed,
-            is_read_committed: connection.is_read_committed,
             max_wait: Duration::from_millis(u64::try_from(connection.max_wait_ms).unwrap_or(0)),
             received_at: WallMs(partition.last_ms),
             fetching_since: WallMs(partition.first_ms),

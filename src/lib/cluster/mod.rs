@@ -50,16 +50,16 @@
 //! shares with the `klog cluster` subcommands. A [`Cluster`] value locks that directory, so drop it
 //! before you run a subcommand that changes the same cluster.
 
-mod definition;
+pub(crate) mod definition;
 mod error;
-mod faults;
+pub(crate) mod faults;
 mod fetches;
-mod lifecycle;
-mod monitor;
-mod positions;
-mod security;
-mod store;
-mod system;
+pub(crate) mod lifecycle;
+pub(crate) mod monitor;
+pub(crate) mod positions;
+pub(crate) mod security;
+pub(crate) mod store;
+pub(crate) mod system;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -67,61 +67,25 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-pub use definition::compose::{ComposeProject, PublishedListener, sensitive_node_configs};
-pub use definition::description::{
-    DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered,
-};
+pub(crate) use definition::compose::{ComposeProject, PublishedListener};
+pub use definition::description::{DescribedNode, PortChoice, Topic};
+pub(crate) use definition::description::{Description, NODES_MAX, numbered};
 pub use definition::environment::Environment;
-pub use definition::options::{OptionChange, Options};
+pub(crate) use definition::options::{OptionChange, Options};
 pub use error::ClusterError;
-pub use faults::heal::heal;
-pub use faults::network::DELAY_MS_MAX;
-pub use faults::pause::admit_launcher;
-#[doc(hidden)]
-pub use faults::requests::{add_request_fault, remove_request_faults, request_faults};
-#[doc(hidden)]
-pub use faults::trace::{RequestTrace, TraceEvent};
-#[doc(hidden)]
-pub use fetches::{ConsumerFetch, FetchReport, MemberAssignments, consumer_fetches};
-pub use lifecycle::command::{CommandOutcome, run};
-#[doc(hidden)]
-pub use lifecycle::keep_topics::{EmptiedTopics, KeepTopicsOutcome, LaggingConsumer};
-#[doc(hidden)]
-pub use lifecycle::log_maintenance::{LogAction, MaintainedReplica, maintain_logs};
-pub use lifecycle::membership::{DrainProgress, PlannedReassignment};
-#[doc(hidden)]
-pub use lifecycle::rejoin::OpenClients;
-#[doc(hidden)]
-pub use lifecycle::services::schema_id_file;
-pub use lifecycle::services::{Service, ServiceStatus};
-pub use lifecycle::temporary::{
-    TemporaryCluster, follow_owner, follow_owner_as_service, temporary_clusters,
-};
-pub use lifecycle::up::{NODES_DEFAULT, Plan, StartOutcome, Up};
-pub use monitor::catch_up::{spread_leaders, until_fully_replicated};
-pub use monitor::status::{NodeStatus, Partitions, Role, Status, stranded};
-pub use monitor::watch::{Change, Watch};
-#[doc(hidden)]
-pub use positions::PositionCheck;
-pub use security::issuer::TokenIssuer;
-pub use store::data_dir::{cluster_id, has_quorum, has_records};
-#[doc(hidden)]
-pub use store::home::on_lock_wait;
-pub use store::home::{DEFAULT_NAME, Home, VARIABLE, is_absent, named_by_environment, names, root};
-#[doc(hidden)]
-pub use store::snapshots::{Snapshot, check_snapshot_name};
-#[doc(hidden)]
-pub use store::staging::StagedData;
+pub(crate) use faults::requests::request_faults;
+pub use lifecycle::membership::DrainProgress;
+pub use lifecycle::services::Service;
+pub use lifecycle::temporary::TemporaryCluster;
+pub use lifecycle::up::{Plan, StartOutcome, Up};
+pub use monitor::status::{Partitions, Status};
+pub use monitor::watch::Watch;
+pub(crate) use store::home::{DEFAULT_NAME, VARIABLE, named_by_environment};
+pub use store::home::{Home, names};
+pub(crate) use store::snapshots::Snapshot;
+pub(crate) use store::staging::StagedData;
 pub use store::state::{ClusterState, DesiredState, NodeState, State};
 pub use system::process::Process;
-pub use system::signals::{ShutdownSignal, ShutdownSignals};
-
-pub use crate::broker::fault::store::StoredFault;
-#[doc(hidden)]
-pub use crate::broker::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
-pub use crate::os::unsent_bytes;
-#[doc(hidden)]
-pub use crate::protocol::api::k30008_trace::TracedRequest;
 
 use crate::types::{BrokerId, OrderBy as _};
 use lifecycle::start::{self, PreviousState, StartGuard};

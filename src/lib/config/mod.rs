@@ -1,4 +1,4 @@
-//! *Internal.* Broker, topic and group configs: the table of keys ([`KEYS`]), validation, and
+//! Broker, topic and group configs: the table of keys ([`KEYS`]), validation, and
 //! precedence ([`Layers`]).
 
 pub(crate) mod cordon;
@@ -21,9 +21,11 @@ use std::collections::BTreeMap;
 use crate::types::limits::TEXT_BYTES_MAX;
 use crate::types::shown_key;
 pub use broker::{BrokerConfig, GroupConsumerConfig};
-pub use keys::{KEYS, Key, Scope, Synonym, key, keys};
-pub use layers::{Entry, Layers, OF_ALL_NODES, Setting, Source};
-pub use topic::{Compression, ThrottledReplicas, TimestampType, TopicConfig};
+#[cfg(test)]
+pub use keys::KEYS;
+pub use keys::{Key, Scope, key, keys};
+pub use layers::{Entry, Layers, OF_ALL_NODES, Source};
+pub use topic::{Compression, TimestampType, TopicConfig};
 pub use value::{Kind, Rule, Value};
 
 /// Config values as strings, by key name. Each should have passed [`Key::check`].

@@ -1,4 +1,4 @@
-//! *Internal.* Operating system primitives: mapped appends, `sendfile`, durable files, locks,
+//! Operating system primitives: mapped appends, `sendfile`, durable files, locks,
 //! sockets and memory limits.
 //!
 //! This is the only module with `unsafe` code. It treats file contents as opaque bytes.
@@ -17,11 +17,9 @@ mod permissions;
 mod preallocate;
 mod sigbus;
 pub(crate) mod socket;
-#[doc(hidden)]
 pub mod sys;
 
-pub use appender::{Appender, PrefaultJob, WINDOW_BYTES_MAX, WriteBack};
-#[doc(hidden)]
+pub use appender::{Appender, PrefaultJob, WriteBack};
 pub use bind::{
     Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
 };
@@ -43,10 +41,7 @@ pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use permissions::{check_not_planted, make_private};
 pub use preallocate::FullLen;
 #[doc(inline)]
-pub use sys::{
-    accept_unpaced, boot_id, listen_again, mount_id, stop_listening, terminate_with_parent,
-    unsent_bytes,
-};
+pub use sys::{accept_unpaced, boot_id, mount_id, stop_listening, terminate_with_parent};
 
 /// The assumed page size. Larger pages affect only performance.
 pub const PAGE_BYTES: usize = 4096;

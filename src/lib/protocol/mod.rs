@@ -1,4 +1,4 @@
-//! *Internal.* Encodes and decodes the Kafka protocol: messages of every version, record batches
+//! Encodes and decodes the Kafka protocol: messages of every version, record batches
 //! and the records of internal topics. It does no I/O.
 
 pub mod api;

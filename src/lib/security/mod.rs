@@ -15,15 +15,13 @@ mod subject;
 pub mod tls;
 
 pub use acl::{
-    ANY, Acl, AclEntry, AclError, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter,
-    PatternType, Permission, ResourceKind, USER_PREFIX,
+    Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, PatternType, Permission,
+    ResourceKind, USER_PREFIX,
 };
 pub use authorizer::{Acls, Authorizer, Requester};
 pub use jaas::{DeclaredUsers, PLAIN_MODULE, jaas_options};
 pub use quota::{EntityName, Quota, QuotaEntity, QuotaError, QuotaKey};
 pub use rates::{QuotaClient, QuotaTracker, Quotas, Windows};
 pub use sasl::{Login, LoginStep, Password, SaslMechanism};
-pub use scram::{
-    ClientExchange, ClientFirst, Credential, Mechanism, ScramError, ServerExchange, ServerProof,
-};
-pub use subject::{SubjectRuleError, SubjectRules, subject_of};
+pub use scram::{ClientExchange, Credential, Mechanism, ScramError};
+pub use subject::{SubjectRules, subject_of};

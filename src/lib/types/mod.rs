@@ -1,42 +1,41 @@
 //! Basic types that all modules share: offsets, epochs, ids, addresses, time, backoff, limits, file
 //! names, text decoding and replica placement.
 
-#[doc(hidden)]
-pub mod backoff;
-pub mod files;
-pub mod limits;
-pub mod pattern;
-#[doc(hidden)]
-pub mod text;
+pub(crate) mod backoff;
+pub(crate) mod files;
+pub(crate) mod limits;
+pub(crate) mod pattern;
+pub(crate) mod text;
 
-mod address;
-mod collections;
+pub(crate) mod address;
+pub(crate) mod collections;
 mod fetch_order;
 mod ids;
 mod offsets;
 mod placement;
 mod replication;
-mod sanitize;
-mod time;
+pub(crate) mod sanitize;
+pub(crate) mod time;
 mod voting;
 
 #[cfg(test)]
-pub mod script;
+pub(crate) mod script;
 
 pub use address::HostPort;
 pub(crate) use address::{host_addresses, host_identity, with_brackets, without_brackets};
-#[doc(hidden)]
-pub use address::{is_loopback, join_host_port, split_host_port};
-#[doc(hidden)]
-pub use collections::{CollectMap, OrderBy};
+pub(crate) use address::{is_loopback, join_host_port, split_host_port};
+pub(crate) use collections::{CollectMap, OrderBy};
 pub(crate) use fetch_order::FetchOrder;
+pub(crate) use ids::BrokerEpoch;
 pub use ids::{
-    BrokerEpoch, BrokerId, GroupId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
+    BrokerId, GroupId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
     TopicNameError, TopicPartition, TransactionalId, Uuid,
 };
-pub use offsets::{LeaderEpoch, Offset, RecordCount, Sequence};
-pub use placement::{Host, Placement};
+pub use offsets::{LeaderEpoch, Offset};
+pub(crate) use offsets::{RecordCount, Sequence};
+pub(crate) use placement::{Host, Placement};
 pub(crate) use replication::{DEFAULT_REPLICATION_FACTOR, default_min_isr};
-pub use sanitize::{shown_key, visible};
-pub use time::{Clock, SystemClock, Tick, WallMs};
-pub use voting::Voting;
+pub(crate) use sanitize::{shown_key, visible};
+pub use time::WallMs;
+pub(crate) use time::{Clock, SystemClock, Tick};
+pub(crate) use voting::Voting;

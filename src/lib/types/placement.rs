@@ -119,6 +119,7 @@ impl<'a> Placement<'a> {
     }
 
     /// Chooses the replicas of a new partition. Returns `None` if there are too few brokers.
+    #[cfg(test)]
     pub fn place(&mut self, replicas_count: usize) -> Option<Vec<BrokerId>> {
         self.extend(&[], &[], replicas_count, |_| true)
     }

@@ -3,14 +3,18 @@
 use std::fs::OpenOptions;
 use std::io::Write as _;
 
-use klog::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::protocol::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource};
-use klog::protocol::api::k37_create_partitions::{
+use klog::internal::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use klog::internal::protocol::api::k19_create_topics::{
+    CreateTopicsRequest, RequestConfig, RequestTopic,
+};
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k32_describe_configs::{
+    DescribeConfigsRequest, RequestResource,
+};
+use klog::internal::protocol::api::k37_create_partitions::{
     CreatePartitionsRequest, RequestTopic as Growing,
 };
-use klog::protocol::api::k44_incremental_alter_configs::{
+use klog::internal::protocol::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, RequestConfig as Altering, RequestResource as AlteringResource,
 };
 use klog::types::Uuid;
@@ -184,7 +188,7 @@ fn auto_created_topic_uses_broker_defaults() {
     let node = Node::start_with(&["--set", "num.partitions=4"]);
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let requested = |allow| MetadataRequest {
-        topics: Some(vec![klog::protocol::api::k03_metadata::RequestTopic {
+        topics: Some(vec![klog::internal::protocol::api::k03_metadata::RequestTopic {
             name: Some("wanted".into()),
             topic_id: Uuid::ZERO,
         }]),

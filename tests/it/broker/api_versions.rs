@@ -1,14 +1,14 @@
 //! ApiVersions and request framing, including the pitfalls that have broken real clients.
 
 use bytes::Bytes;
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k18_api_versions::{
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k18_api_versions::{
     ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature,
 };
-use klog::protocol::api::{ApiKey, Request};
-use klog::protocol::codec::{Reader, Wire, Writer};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::header::RequestHeader;
+use klog::internal::protocol::api::{ApiKey, Request};
+use klog::internal::protocol::codec::{Reader, Wire, Writer};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::header::RequestHeader;
 
 use crate::support::Node;
 use crate::support::raw::RawConnection;

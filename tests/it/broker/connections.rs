@@ -3,13 +3,15 @@
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::{self, FetchRequest};
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, Compression};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::{self, FetchRequest};
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::k32_describe_configs::{
+    DescribeConfigsRequest, RequestResource,
+};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::support::cli::ok;
 use crate::support::produce::{Produce, batch};
@@ -58,7 +60,7 @@ fn create_quiet_topic(node: &Node) {
 
 /// Counts the node's open sockets.
 fn sockets_count(node: &Node) -> usize {
-    klog::os::sys::sockets_of(node.pid().cast_signed()).len()
+    klog::internal::os::sys::sockets_of(node.pid().cast_signed()).len()
 }
 
 #[test]

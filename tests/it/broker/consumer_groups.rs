@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k15_describe_groups::DescribeGroupsRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::k68_consumer_group_heartbeat::{
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k15_describe_groups::DescribeGroupsRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
 };
-use klog::protocol::api::{
+use klog::internal::protocol::api::{
     k08_offset_commit as commit, k09_offset_fetch as fetch, k37_create_partitions as grow,
     k44_incremental_alter_configs as alter, k69_consumer_group_describe as describe,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 use klog::types::Uuid;
 
 use crate::support::in_process::InProcessCluster;

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
 use tempfile::TempDir;
 
 use crate::support::port::Port;

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use klog::broker::log::ValidBatch;
-use klog::broker::replica::Acks;
 use klog::broker::{Server, ServerConfig};
-use klog::protocol::api::k16_list_groups::ListGroupsRequest;
-use klog::protocol::api::k66_list_transactions::ListTransactionsRequest;
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::broker::log::ValidBatch;
+use klog::internal::broker::replica::Acks;
+use klog::internal::protocol::api::k16_list_groups::ListGroupsRequest;
+use klog::internal::protocol::api::k66_list_transactions::ListTransactionsRequest;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::Node;
 use crate::support::raw::RawConnection;

@@ -5,9 +5,9 @@ use std::fs;
 use std::process::Command;
 
 use bytes::Bytes;
-use klog::protocol::api::k00_produce::{ProduceRequest, ProduceResponse};
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::records::{BatchBuilder, BatchOptions, Compression};
+use klog::internal::protocol::api::k00_produce::{ProduceRequest, ProduceResponse};
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, Compression};
 
 use crate::support::cli::{lines, ok};
 use crate::support::produce::Produce;

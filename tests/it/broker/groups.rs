@@ -2,17 +2,19 @@
 //! restarts.
 
 use bytes::Bytes;
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse, RequestProtocol};
-use klog::protocol::api::k12_heartbeat::HeartbeatRequest;
-use klog::protocol::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
-use klog::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
-use klog::protocol::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
-use klog::protocol::api::k16_list_groups::ListGroupsRequest;
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::protocol::api::{k08_offset_commit as commit, k09_offset_fetch as fetch};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k11_join_group::{
+    JoinGroupRequest, JoinGroupResponse, RequestProtocol,
+};
+use klog::internal::protocol::api::k12_heartbeat::HeartbeatRequest;
+use klog::internal::protocol::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
+use klog::internal::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
+use klog::internal::protocol::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
+use klog::internal::protocol::api::k16_list_groups::ListGroupsRequest;
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::{k08_offset_commit as commit, k09_offset_fetch as fetch};
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -23,7 +25,7 @@ const TOPIC: &str = "read";
 /// Connects to the node, creates the topic and waits for the group's coordinator.
 fn connect(node: &Node) -> RawConnection {
     let mut conn = RawConnection::connect(node.address()).unwrap();
-    let topic = klog::protocol::api::k03_metadata::RequestTopic {
+    let topic = klog::internal::protocol::api::k03_metadata::RequestTopic {
         name: Some(TOPIC.to_owned()),
         ..Default::default()
     };

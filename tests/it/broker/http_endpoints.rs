@@ -5,12 +5,12 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::IntoRawFd as _;
 
-use klog::broker::peer::Secret;
 use klog::broker::{ClusterConfig, Server, ServerConfig};
-use klog::protocol::api::k45_alter_partition_reassignments::{
+use klog::internal::broker::peer::Secret;
+use klog::internal::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, RequestPartition, RequestTopic,
 };
-use klog::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klog::internal::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use crate::support::cli::{lines, ok};
 use crate::support::http::{get, http_address, send_request};
@@ -340,7 +340,7 @@ async fn loading_coordinator_and_reassignment_do_not_skew_metrics() {
 fn idle_connections_do_not_delay_probes() {
     let node = Node::start_with(&["--http", "127.0.0.1:0"]);
     let address = http_address(&node);
-    let silent: Vec<_> = (0..2 * klog::types::limits::MONITOR_CALLS_MAX)
+    let silent: Vec<_> = (0..2 * klog::internal::types::limits::MONITOR_CALLS_MAX)
         .map(|_| TcpStream::connect(&address).unwrap())
         .collect();
     assert_eq!(get(&address, "/healthz").0, 200);

@@ -1,8 +1,8 @@
 //! Fetches from logs that span several leader epochs.
 
-use klog::protocol::api::k01_fetch::{self as k01, FetchRequest};
-use klog::protocol::codec::Records;
-use klog::protocol::records::split_batches;
+use klog::internal::protocol::api::k01_fetch::{self as k01, FetchRequest};
+use klog::internal::protocol::codec::Records;
+use klog::internal::protocol::records::split_batches;
 
 use crate::support::cli::ok;
 use crate::support::raw::RawConnection;

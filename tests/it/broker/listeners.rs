@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::TcpStream;
 
-use klog::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k60_describe_cluster::DescribeClusterRequest;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k60_describe_cluster::DescribeClusterRequest;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::in_process::{InProcessCluster, block, id};
 use crate::support::port::Port;

@@ -5,7 +5,7 @@ use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
 
 use klog::cluster::Home;
-use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
 
 use crate::support::port::Port;
 use crate::support::raw::{RawConnection, padded_request};

@@ -3,8 +3,8 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::Command;
 
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
 use nix::sys::stat::Mode;
 use serde_json::{Value, json};
 

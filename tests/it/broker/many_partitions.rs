@@ -7,14 +7,14 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Instant;
 
-use klog::broker::Partition;
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch as k01;
-use klog::protocol::api::k19_create_topics::{
+use klog::internal::broker::Partition;
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch as k01;
+use klog::internal::protocol::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
 };
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::cli::{check, ok};
 use crate::support::http::{get, http_address};
@@ -67,7 +67,7 @@ async fn produce(nodes: &InProcessCluster, leader: i32, topic: &str) -> i64 {
     partition.base_offset + 1
 }
 
-fn replicas(node: &klog::broker::Node, topic: &str) -> Vec<Arc<Partition>> {
+fn replicas(node: &klog::internal::broker::Node, topic: &str) -> Vec<Arc<Partition>> {
     node.partitions.table().topic(topic).unwrap().partitions.iter().flatten().cloned().collect()
 }
 
@@ -159,7 +159,7 @@ async fn a_replica_that_cannot_be_opened_leaves_the_isr_until_it_can() {
         let obstacle = nodes.data(broken).join(format!("{topic}-0"));
         fs::write(&obstacle, "not a directory").unwrap();
         create(&nodes, topic, 1, &[]).await;
-        let state = |node: &klog::broker::Node| {
+        let state = |node: &klog::internal::broker::Node| {
             let partition = Arc::clone(&node.image().topic(topic).unwrap().partitions[0]);
             (partition.leader, partition.isr.contains(&id(broken)))
         };

@@ -5,9 +5,9 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use klog::protocol::api::k00_produce::ResponsePartitionResponse;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, Compression, ProducerStamp};
+use klog::internal::protocol::api::k00_produce::ResponsePartitionResponse;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, Compression, ProducerStamp};
 use tempfile::TempDir;
 
 use crate::support::cli::ok;

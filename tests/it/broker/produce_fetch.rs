@@ -6,13 +6,15 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::{FetchRequest, FetchResponse, RequestPartition, RequestTopic};
-use klog::protocol::api::k02_list_offsets::{self as k02, ListOffsetsRequest};
-use klog::protocol::api::k03_metadata::{MetadataRequest, RequestTopic as MetadataTopic};
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp, split_batches};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::{
+    FetchRequest, FetchResponse, RequestPartition, RequestTopic,
+};
+use klog::internal::protocol::api::k02_list_offsets::{self as k02, ListOffsetsRequest};
+use klog::internal::protocol::api::k03_metadata::{MetadataRequest, RequestTopic as MetadataTopic};
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp, split_batches};
 use klog::types::WallMs;
 use nix::libc::O_NONBLOCK;
 use nix::sys::signal::Signal;
@@ -116,7 +118,7 @@ fn fetch_returns_produced_bytes_at_every_size() {
             assert_eq!(without_leader_fields(&records(&response)), want[from..], "round {round}");
         }
         file.sync_all().unwrap();
-        klog::os::sys::evict(&file, 0..1 << 40);
+        klog::internal::os::sys::evict(&file, 0..1 << 40);
     }
 }
 
@@ -460,7 +462,7 @@ fn fetch_and_list_offsets_read_records_outside_the_page_cache() {
     let node = Node::open(dir.path(), &[]);
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let file = File::open(node.data().join("t-0/00000000000000000000.log")).unwrap();
-    let evict = || klog::os::sys::evict(&file, 0..1 << 40);
+    let evict = || klog::internal::os::sys::evict(&file, 0..1 << 40);
     for (from, max_wait_ms, count) in [(50u8, 0, 1u8), (10, 50_000, 1), (30, 0, 40)] {
         evict();
         let response = raw.call(

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use klog::broker::{Server, ServerConfig};
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
 use nix::unistd::{Pid, mkfifo};
@@ -439,7 +439,7 @@ fn oversized_rack_is_truncated_for_old_versions() {
     let node = Node::start_with(&["--set", &format!("broker.rack={}", "é".repeat(20_000))]);
     let response = RawConnection::connect(node.address())
         .unwrap()
-        .call(1, &klog::protocol::api::k03_metadata::MetadataRequest::default());
+        .call(1, &klog::internal::protocol::api::k03_metadata::MetadataRequest::default());
     assert_eq!(response.brokers[0].rack.as_ref().map(String::len), Some(32_766));
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use klog::protocol::api::{
+use klog::internal::protocol::api::{
     Request, k19_create_topics as create, k27_write_txn_markers as markers,
     k30_create_acls as acls, k44_incremental_alter_configs as configs,
     k49_alter_client_quotas as quotas, k76_share_group_heartbeat as heartbeat,
@@ -11,9 +11,9 @@ use klog::protocol::api::{
     k79_share_acknowledge as acknowledge, k90_describe_share_group_offsets as offsets,
     k91_alter_share_group_offsets as alter, k92_delete_share_group_offsets as delete,
 };
-use klog::protocol::codec::Wire;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::internal::protocol::codec::Wire;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, split_batches};
 use klog::types::{Offset, TopicId};
 
 use crate::support::in_process::InProcessCluster;
@@ -488,7 +488,7 @@ async fn dead_letters_copy_the_records_that_fit_into_a_created_topic() {
         if let Some(limit) = limit {
             queue.set("dlq.g", "max.message.bytes", limit);
             for id in 1..=3 {
-                let is_set = |topic: &klog::broker::controller::Topic| {
+                let is_set = |topic: &klog::internal::broker::controller::Topic| {
                     topic.settings.values().any(|value| value == limit)
                 };
                 queue

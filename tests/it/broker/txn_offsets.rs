@@ -1,17 +1,17 @@
 //! Transactions on one node, driven by raw requests. Records and group offsets commit atomically,
 //! even across a restart.
 
-use klog::protocol::api::k00_produce::RequestPartitionData;
-use klog::protocol::api::k03_metadata::{MetadataRequest, RequestTopic};
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k22_init_producer_id::InitProducerIdRequest;
-use klog::protocol::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
-use klog::protocol::api::k65_describe_transactions::DescribeTransactionsRequest;
-use klog::protocol::api::{
+use klog::internal::protocol::api::k00_produce::RequestPartitionData;
+use klog::internal::protocol::api::k03_metadata::{MetadataRequest, RequestTopic};
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::internal::protocol::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
+use klog::internal::protocol::api::k65_describe_transactions::DescribeTransactionsRequest;
+use klog::internal::protocol::api::{
     k02_list_offsets as k02, k09_offset_fetch as k09, k24_add_partitions_to_txn as k24,
     k28_txn_offset_commit as k28,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::cli::{klog, lines, ok};
 use crate::support::consume_process::{ConsumeProcess, wait_for_stderr};

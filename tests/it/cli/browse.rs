@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use klog::protocol::api::ApiKey;
+use klog::internal::protocol::api::ApiKey;
 use nix::sys::signal::Signal;
 use regex::Regex;
 use serde_json::{Value, json};

@@ -8,9 +8,9 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{ChildStdout, Command, Stdio};
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k01_fetch::FetchRequest;
-use klog::protocol::records::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k01_fetch::FetchRequest;
+use klog::internal::protocol::records::{
     BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches,
 };
 use nix::sys::signal::Signal;

@@ -6,7 +6,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use klog::protocol::api::ApiKey;
+use klog::internal::protocol::api::ApiKey;
 use nix::sys::signal::Signal;
 
 use crate::support::cli::{check, klog, lines, ok, recreate_topic};

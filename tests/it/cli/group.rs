@@ -3,9 +3,11 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};
 
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::protocol::api::k14_sync_group::SyncGroupRequest;
-use klog::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
+use klog::internal::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::internal::protocol::api::k14_sync_group::SyncGroupRequest;
+use klog::internal::protocol::api::k16_list_groups::{
+    ListGroupsRequest, ListGroupsResponse, ResponseGroup,
+};
 
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::proxy::ProxiedNode;

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use klog::protocol::api::ApiKey;
+use klog::internal::protocol::api::ApiKey;
 
 use crate::support::Node;
 use crate::support::cli::{lines, ok_words, run_words};

@@ -1,6 +1,8 @@
 //! A lag that is unknown or partial never looks like a group that has caught up.
 
-use klog::protocol::api::k08_offset_commit::{OffsetCommitRequest, RequestPartition, RequestTopic};
+use klog::internal::protocol::api::k08_offset_commit::{
+    OffsetCommitRequest, RequestPartition, RequestTopic,
+};
 use serde_json::{Value, json};
 
 use crate::support::Node;

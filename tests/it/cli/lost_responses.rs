@@ -3,29 +3,31 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 
-use klog::protocol::api::k00_produce::{self as k00, ProduceRequest, ProduceResponse};
-use klog::protocol::api::k01_fetch::FetchRequest;
-use klog::protocol::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOffsetsResponse};
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k09_offset_fetch::{
+use klog::internal::protocol::api::k00_produce::{self as k00, ProduceRequest, ProduceResponse};
+use klog::internal::protocol::api::k01_fetch::FetchRequest;
+use klog::internal::protocol::api::k02_list_offsets::{
+    self as k02, ListOffsetsRequest, ListOffsetsResponse,
+};
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k09_offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, ResponseGroup as FetchedGroup,
 };
-use klog::protocol::api::k19_create_topics::{self as k19, CreateTopicsRequest};
-use klog::protocol::api::k20_delete_topics::{
+use klog::internal::protocol::api::k19_create_topics::{self as k19, CreateTopicsRequest};
+use klog::internal::protocol::api::k20_delete_topics::{
     DeleteTopicsRequest, DeleteTopicsResponse, ResponseTopic,
 };
-use klog::protocol::api::k32_describe_configs::{
+use klog::internal::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, ResponseResult,
 };
-use klog::protocol::api::k44_incremental_alter_configs::{
+use klog::internal::protocol::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource,
 };
-use klog::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use klog::protocol::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
-use klog::protocol::api::{
+use klog::internal::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klog::internal::protocol::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
+use klog::internal::protocol::api::{
     ApiKey, k23_offset_for_leader_epoch as k23, k51_alter_user_scram_credentials as k51,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 use nix::sys::signal::Signal;
 
 use crate::support::cli::{check, klog, lines, ok};

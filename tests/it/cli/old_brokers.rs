@@ -3,11 +3,11 @@
 
 use std::sync::mpsc;
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::k32_describe_configs::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult,
 };
 use nix::sys::signal::Signal;

@@ -1,8 +1,8 @@
 //! Subcommands at a broker that lacks APIs, as managed services do. A proxy removes them from a
 //! node's ApiVersions response.
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
 
 use crate::support::cli::{check, ok};
 use crate::support::proxy::ProxiedNode;

@@ -3,32 +3,38 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
-use klog::protocol::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
-use klog::protocol::api::k09_offset_fetch::{self as k09, OffsetFetchRequest, OffsetFetchResponse};
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
-use klog::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use klog::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klog::protocol::api::k20_delete_topics::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use klog::internal::protocol::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
+use klog::internal::protocol::api::k09_offset_fetch::{
+    self as k09, OffsetFetchRequest, OffsetFetchResponse,
+};
+use klog::internal::protocol::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse};
+use klog::internal::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klog::internal::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klog::internal::protocol::api::k20_delete_topics::{
     self as k20, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klog::protocol::api::k29_describe_acls::{
+use klog::internal::protocol::api::k29_describe_acls::{
     self as k29, DescribeAclsRequest, DescribeAclsResponse,
 };
-use klog::protocol::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
-use klog::protocol::api::k31_delete_acls::{self as k31, DeleteAclsRequest, DeleteAclsResponse};
-use klog::protocol::api::k42_delete_groups::{
+use klog::internal::protocol::api::k30_create_acls::{CreateAclsRequest, CreateAclsResponse};
+use klog::internal::protocol::api::k31_delete_acls::{
+    self as k31, DeleteAclsRequest, DeleteAclsResponse,
+};
+use klog::internal::protocol::api::k42_delete_groups::{
     self as k42, DeleteGroupsRequest, DeleteGroupsResponse,
 };
-use klog::protocol::api::k45_alter_partition_reassignments::{
+use klog::internal::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
-use klog::protocol::api::k46_list_partition_reassignments::{
+use klog::internal::protocol::api::k46_list_partition_reassignments::{
     self as k46, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use klog::protocol::api::k55_describe_quorum::{DescribeQuorumRequest, DescribeQuorumResponse};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k55_describe_quorum::{
+    DescribeQuorumRequest, DescribeQuorumResponse,
+};
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::Node;
 use crate::support::cli::{check, klog, ok};

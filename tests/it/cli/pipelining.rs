@@ -1,6 +1,6 @@
 //! Commands pipeline their requests instead of paying one round trip per topic or group.
 
-use klog::protocol::api::ApiKey;
+use klog::internal::protocol::api::ApiKey;
 
 use crate::support::cli::{check, ok};
 use crate::support::proxy::ProxiedNode;

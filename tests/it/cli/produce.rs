@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use klog::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -606,7 +606,10 @@ fn linger_batches_rate_limited_records() {
     ok(&node, &["produce", "t", "--rate", "20", "-X", "linger.ms=50000"], b"a\nb\nc\n");
     let stored = fs::read(node.data().join(format!("t-0/{:020}.log", 0))).unwrap();
     assert_eq!(
-        klog::protocol::records::BatchView::first(&stored).unwrap().header().records_count,
+        klog::internal::protocol::records::BatchView::first(&stored)
+            .unwrap()
+            .header()
+            .records_count,
         3
     );
 }

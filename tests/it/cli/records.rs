@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::cli::{check, klog, lines, ok, run_with_closed_stdout};
 use crate::support::produce::Produce;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klog::internal::protocol::error::ErrorCode;
 use nix::sys::signal::Signal;
 
 use crate::support::cli::{check, klog, lines, ok};

@@ -1,17 +1,19 @@
 //! CLI behaviour against a deposed leader or coordinator that still serves stale state, simulated
 //! by the proxy.
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k01_fetch::{self as k01, FetchRequest, FetchResponse};
-use klog::protocol::api::k02_list_offsets::{self as k02, ListOffsetsRequest, ListOffsetsResponse};
-use klog::protocol::api::k08_offset_commit::{self as k08, OffsetCommitRequest};
-use klog::protocol::api::k09_offset_fetch::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k01_fetch::{self as k01, FetchRequest, FetchResponse};
+use klog::internal::protocol::api::k02_list_offsets::{
+    self as k02, ListOffsetsRequest, ListOffsetsResponse,
+};
+use klog::internal::protocol::api::k08_offset_commit::{self as k08, OffsetCommitRequest};
+use klog::internal::protocol::api::k09_offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, RequestGroup,
 };
-use klog::protocol::api::k66_list_transactions::{
+use klog::internal::protocol::api::k66_list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::produce_process::{open_transaction, wait_for_exit};

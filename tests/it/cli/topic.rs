@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::records::{BatchView, Compression};
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::records::{BatchView, Compression};
 
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::proxy::ProxiedNode;

@@ -4,14 +4,16 @@ use std::io::Write;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k22_init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klog::protocol::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
-use klog::protocol::api::k65_describe_transactions::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k22_init_producer_id::{
+    InitProducerIdRequest, InitProducerIdResponse,
+};
+use klog::internal::protocol::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
+use klog::internal::protocol::api::k65_describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState,
 };
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;

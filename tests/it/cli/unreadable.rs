@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::cli::{ok_words, run_words};
 use crate::support::local_cluster::LocalCluster;

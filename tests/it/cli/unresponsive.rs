@@ -6,11 +6,11 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k02_list_offsets::ListOffsetsRequest;
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::{ApiKey, Request};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k02_list_offsets::ListOffsetsRequest;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::{ApiKey, Request};
+use klog::internal::protocol::error::ErrorCode;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -2,8 +2,10 @@
 
 use std::process::{Child, Stdio};
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k23_offset_for_leader_epoch::{self as k23, OffsetForLeaderEpochRequest};
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k23_offset_for_leader_epoch::{
+    self as k23, OffsetForLeaderEpochRequest,
+};
 
 use crate::support::member::{Member, commit};
 use crate::support::proxy::ProxiedNode;

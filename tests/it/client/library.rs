@@ -10,8 +10,8 @@ use klog::client::{
     ConfigResource, Consumer, Event, Isolation, NewRecord, NewTopic, OffsetSpec, Position,
     Producer, PushError,
 };
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::Header;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::Header;
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 use nix::sys::signal::Signal;
 

@@ -6,11 +6,11 @@ use std::net::TcpListener;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
-use klog::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
-use klog::protocol::api::k36_sasl_authenticate::{
+use klog::internal::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use klog::internal::protocol::api::k36_sasl_authenticate::{
     SaslAuthenticateRequest, SaslAuthenticateResponse,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::TEST_TIMEOUT;
 use crate::support::proxy::ProxiedNode;

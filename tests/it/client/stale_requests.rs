@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use klog::client::{Client, ClientConfig, CommittedOffset, Consumer, Event};
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::cli::{check, klog, lines, ok};

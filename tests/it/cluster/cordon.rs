@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use klog::protocol::api::k34_alter_replica_log_dirs::{
+use klog::internal::protocol::api::k34_alter_replica_log_dirs::{
     AlterReplicaLogDirsRequest, RequestDir, RequestTopic,
 };
-use klog::protocol::api::k35_describe_log_dirs::{DescribeLogDirsRequest, ResponseResult};
-use klog::protocol::api::k37_create_partitions::{self, CreatePartitionsRequest};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k35_describe_log_dirs::{
+    DescribeLogDirsRequest, ResponseResult,
+};
+use klog::internal::protocol::api::k37_create_partitions::{self, CreatePartitionsRequest};
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::raw::RawConnection;
 use crate::support::sandbox::Sandbox;

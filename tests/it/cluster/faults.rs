@@ -8,9 +8,11 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use klog::protocol::api::k03_metadata::{MetadataRequest, RequestTopic as AskedTopic};
-use klog::protocol::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k03_metadata::{MetadataRequest, RequestTopic as AskedTopic};
+use klog::internal::protocol::api::k43_elect_leaders::{
+    ElectLeadersRequest, RequestTopicPartition,
+};
+use klog::internal::protocol::error::ErrorCode;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;

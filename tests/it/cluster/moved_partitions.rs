@@ -1,15 +1,15 @@
 //! After a partition is reassigned, new and waiting requests get errors that redirect the client.
 
-use klog::broker::Node;
-use klog::broker::replica::Outcome;
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::protocol::api::k15_describe_groups::DescribeGroupsRequest;
-use klog::protocol::api::{
+use klog::internal::broker::Node;
+use klog::internal::broker::replica::Outcome;
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::internal::protocol::api::k15_describe_groups::DescribeGroupsRequest;
+use klog::internal::protocol::api::{
     k00_produce as k00, k21_delete_records as k21, k23_offset_for_leader_epoch as k23,
     k61_describe_producers as k61,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::assignment::{create, reassign_to};
 use crate::support::in_process::{InProcessCluster, block, connect};

@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::broker::peer::{
+use klog::broker::{ClusterConfig, Server, ServerConfig};
+use klog::internal::broker::Peers;
+use klog::internal::broker::peer::{
     AcceptedPeer, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
     Secret, admit,
 };
-use klog::broker::{ClusterConfig, Peers, Server, ServerConfig};
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k30003_faults::FaultsRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k30003_faults::FaultsRequest;
 use klog::types::{BrokerId, Uuid};
 use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
@@ -102,7 +103,7 @@ async fn internal_listener_requires_the_cluster_secret() {
         HandshakeConfig { cluster: Uuid::from_random([9; 16]), ..handshake_config(Some(2), "s") };
     assert_eq!(rejected(node.open(1, &other_cluster).await), HandshakeError::Cluster);
     // Idle sockets must not crowd out real peers.
-    let _crowd: Vec<_> = (0..klog::types::limits::PENDING_CONNECTIONS_MAX)
+    let _crowd: Vec<_> = (0..klog::internal::types::limits::PENDING_CONNECTIONS_MAX)
         .map(|_| std::net::TcpStream::connect(&node.internal).unwrap())
         .collect();
     let internal = node.open(1, &handshake_config(Some(2), "s")).await.unwrap();
@@ -114,7 +115,8 @@ async fn internal_listener_requires_the_cluster_secret() {
 async fn client_listener_rejects_internal_api_keys() {
     let node = Node::start().await;
     let stream = TcpStream::connect(node.server.address()).await.unwrap();
-    let client = PeerConnection::over(stream, id(1), klog::broker::peer::FaultGate::open());
+    let client =
+        PeerConnection::over(stream, id(1), klog::internal::broker::peer::FaultGate::open());
     assert!(client.call(12, &MetadataRequest::default()).await.is_ok());
     let rejected = timeout(
         TEST_TIMEOUT,
@@ -134,7 +136,8 @@ async fn injected_faults_delay_messages_without_losing_them() {
     let other = node.open(1, &handshake_config(Some(3), "s")).await.unwrap();
     let request = MetadataRequest::default();
     let stream = TcpStream::connect(node.server.address()).await.unwrap();
-    let client = PeerConnection::over(stream, id(1), klog::broker::peer::FaultGate::open());
+    let client =
+        PeerConnection::over(stream, id(1), klog::internal::broker::peer::FaultGate::open());
     peer.call(12, &request).await.unwrap();
 
     operator

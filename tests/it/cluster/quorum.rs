@@ -4,26 +4,28 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use klog::broker::peer::{FaultGate, PeerConnection, PeerConnectionClass};
-use klog::protocol::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
-use klog::protocol::api::k10_find_coordinator::{FindCoordinatorRequest, ResponseCoordinator};
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::protocol::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
-use klog::protocol::api::k43_elect_leaders::{self as k43, ElectLeadersRequest};
-use klog::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
-use klog::protocol::api::k51_alter_user_scram_credentials::{
+use klog::internal::broker::peer::{FaultGate, PeerConnection, PeerConnectionClass};
+use klog::internal::protocol::api::k03_metadata::{self as k03, MetadataRequest, MetadataResponse};
+use klog::internal::protocol::api::k10_find_coordinator::{
+    FindCoordinatorRequest, ResponseCoordinator,
+};
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
+use klog::internal::protocol::api::k43_elect_leaders::{self as k43, ElectLeadersRequest};
+use klog::internal::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
+use klog::internal::protocol::api::k51_alter_user_scram_credentials::{
     self as k51, AlterUserScramCredentialsRequest,
 };
-use klog::protocol::api::k60_describe_cluster::DescribeClusterRequest;
-use klog::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
-use klog::protocol::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
-use klog::protocol::api::k30002_forward::{ForwardRequest, RESPONDED};
-use klog::protocol::api::{ApiKey, Request, k55_describe_quorum as k55};
-use klog::protocol::codec::{Reader, Wire as _};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::header::{RequestHeader, encode_request};
+use klog::internal::protocol::api::k60_describe_cluster::DescribeClusterRequest;
+use klog::internal::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
+use klog::internal::protocol::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
+use klog::internal::protocol::api::k30002_forward::{ForwardRequest, RESPONDED};
+use klog::internal::protocol::api::{ApiKey, Request, k55_describe_quorum as k55};
+use klog::internal::protocol::codec::{Reader, Wire as _};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::header::{RequestHeader, encode_request};
 use klog::types::Uuid;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
@@ -546,7 +548,7 @@ async fn second_process_with_the_same_node_id_is_not_mistaken_for_the_node() {
             id(4),
             PeerConnectionClass::Ping,
             0,
-            &klog::protocol::api::k18_api_versions::ApiVersionsRequest::default(),
+            &klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest::default(),
         )
         .await
         .unwrap();
@@ -599,7 +601,7 @@ async fn isolated_controller_does_not_confirm_a_no_op() {
         .server(alone)
         .node()
         .controller_client
-        .control(klog::broker::controller::Command::DeleteAcls(Vec::new()))
+        .control(klog::internal::broker::controller::Command::DeleteAcls(Vec::new()))
         .await;
     assert!(response.is_err(), "{response:?}");
     nodes.heal(alone);
@@ -614,7 +616,7 @@ async fn controlled_shutdown_moves_leadership_first() {
     for number in 1..=3 {
         nodes.until(number, "the topic is there", |node| node.image().topic("t").is_some()).await;
     }
-    let epoch = |node: &klog::broker::Node| {
+    let epoch = |node: &klog::internal::broker::Node| {
         node.image().topic("t").map(|topic| topic.partitions[0].partition_epoch)
     };
     let before = epoch(nodes.server(leaving).node());

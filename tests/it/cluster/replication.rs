@@ -11,12 +11,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use klog::broker::{Node, Partition};
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestConfig, RequestTopic};
-use klog::protocol::api::{k01_fetch as k01, k02_list_offsets as k02};
-use klog::protocol::codec::Records;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::split_batches;
+use klog::internal::broker::{Node, Partition};
+use klog::internal::protocol::api::k19_create_topics::{
+    CreateTopicsRequest, RequestConfig, RequestTopic,
+};
+use klog::internal::protocol::api::{k01_fetch as k01, k02_list_offsets as k02};
+use klog::internal::protocol::codec::Records;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::split_batches;
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::TEST_TIMEOUT;

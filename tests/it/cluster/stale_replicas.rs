@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 use klog::types::WallMs;
 
 use crate::support::assignment::create;
@@ -465,8 +465,9 @@ async fn a_leader_that_reaches_the_controller_but_no_follower_resigns() {
     assert_eq!(produce(leader, -1).await, ErrorCode::None);
     block(&nodes, leader, &[first, second]);
     assert_eq!(produce(leader, 1).await, ErrorCode::None);
-    let partition =
-        |node: &klog::broker::Node| node.image().topic(TOPIC).unwrap().partitions[0].clone();
+    let partition = |node: &klog::internal::broker::Node| {
+        node.image().topic(TOPIC).unwrap().partitions[0].clone()
+    };
     nodes.until(first, "the ISR shrinks", |node| partition(node).isr.len() < 3).await;
     assert_eq!(partition(nodes.server(first).node()).isr, [id(first), id(second)]);
     assert_eq!(produce(first, -1).await, ErrorCode::None);

@@ -1,11 +1,11 @@
 //! Replication throttles during a reassignment, configured as Kafka's tools do (KIP-73).
 
-use klog::broker::Node;
-use klog::protocol::api::{
+use klog::internal::broker::Node;
+use klog::internal::protocol::api::{
     k19_create_topics as create, k44_incremental_alter_configs as alter,
     k45_alter_partition_reassignments as reassign,
 };
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::in_process::{InProcessCluster, id};

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use klog::broker::controller::Topic;
-use klog::broker::coordinator::txn::{TxnResult, TxnState};
 use klog::client::{
     Client, ClientConfig, ClientError, Consumer, Event, NewRecord, Position, Producer,
 };
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::error::ErrorCode;
+use klog::internal::broker::controller::Topic;
+use klog::internal::broker::coordinator::txn::{TxnResult, TxnState};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::error::ErrorCode;
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::assignment::{create, reassign_to};
@@ -40,7 +40,7 @@ async fn client(nodes: &InProcessCluster) -> Client {
 
 /// Waits for a running coordinator of a transactional id and returns it.
 async fn coordinator(nodes: &InProcessCluster, id: &str) -> i32 {
-    use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+    use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
     let request = FindCoordinatorRequest {
         key_type: 1,
         coordinator_keys: vec![id.to_owned()],

@@ -4,20 +4,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klog::broker::Partition;
-use klog::broker::log::ValidBatch;
-use klog::broker::replica::Acks;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::{
+use klog::internal::broker::Partition;
+use klog::internal::broker::log::ValidBatch;
+use klog::internal::broker::replica::Acks;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::{
     k01_fetch as k01, k02_list_offsets as k02, k27_write_txn_markers as k27,
     k61_describe_producers as k61,
 };
-use klog::protocol::codec::Records;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{
+use klog::internal::protocol::codec::Records;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{
     Attributes, BatchBuilder, BatchOptions, ProducerStamp, split_batches,
 };
-use klog::types::{Clock as _, PartitionIndex, TopicName, TopicPartition};
+use klog::internal::types::Clock as _;
+use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 use crate::support::in_process::InProcessCluster;
 
@@ -53,8 +54,9 @@ async fn create(nodes: &InProcessCluster) {
 /// Waits until the leader is a running node that knows that it leads, and returns its id.
 async fn leader(nodes: &InProcessCluster) -> i32 {
     let seen = nodes.running()[0];
-    let leader_id =
-        |node: &klog::broker::Node| Some(node.image().topic(TOPIC)?.partitions[0].leader?.get());
+    let leader_id = |node: &klog::internal::broker::Node| {
+        Some(node.image().topic(TOPIC)?.partitions[0].leader?.get())
+    };
     nodes
         .until(seen, "there is a leader", |node| {
             leader_id(node).is_some_and(|leader| nodes.running().contains(&leader))
@@ -81,7 +83,7 @@ async fn write(nodes: &InProcessCluster, number: i32, producer_id: i64, base_seq
     let batch = ValidBatch::trusted(Bytes::from(builder.finish())).unwrap();
     let written = on.append(&batch, Acks::All, tick, now).unwrap();
     let outcome = on.committed(written.end(), written.epoch, tick, tick.plus_ms(30_000)).await;
-    assert_eq!(outcome, klog::broker::replica::Outcome::Committed);
+    assert_eq!(outcome, klog::internal::broker::replica::Outcome::Committed);
     written.appended.first.get()
 }
 

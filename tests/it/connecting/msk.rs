@@ -6,11 +6,11 @@ use std::thread;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use klog::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
-use klog::protocol::api::k36_sasl_authenticate::{
+use klog::internal::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use klog::internal::protocol::api::k36_sasl_authenticate::{
     SaslAuthenticateRequest, SaslAuthenticateResponse,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 use percent_encoding::percent_decode_str;
 use ring::{digest, hmac};
 

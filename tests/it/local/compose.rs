@@ -268,7 +268,8 @@ fn bitnami_users_and_an_open_registry() {
             .assert_failure(1, &["uthenticat"]);
     }
     project.klog(&format!("schema list --registry http://{}", project.address(1))).assert_success();
-    let command_line = klog::os::sys::command_line(project.sandbox.nodes()[0].as_raw()).join("\0");
+    let command_line =
+        klog::internal::os::sys::command_line(project.sandbox.nodes()[0].as_raw()).join("\0");
     assert!(!command_line.contains("s3cret"), "{command_line}");
 
     // A restart needs neither the file nor its variables.

@@ -190,7 +190,11 @@ fn secrets_are_not_readable_by_other_users() {
         sandbox.path("data").display()
     );
     sandbox.cluster(&up).assert_success();
-    assert!(!klog::os::sys::command_line(sandbox.nodes()[0].as_raw()).concat().contains("sesame"));
+    assert!(
+        !klog::internal::os::sys::command_line(sandbox.nodes()[0].as_raw())
+            .concat()
+            .contains("sesame")
+    );
     assert_eq!(fs::metadata(sandbox.path("data/node-1/klog-quorum")).unwrap().mode() & 0o077, 0);
     assert!(
         !sandbox.cluster(&up).assert_success().stderr.contains("restart"),

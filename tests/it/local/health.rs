@@ -1,7 +1,7 @@
 //! `klog cluster health`.
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
 use serde_json::{Value, json};
 
 use crate::support::cli::ok;

@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use klog::protocol::api::k01_fetch::{self as fetch, FetchRequest};
-use klog::protocol::api::k02_list_offsets::{self as list, ListOffsetsRequest};
-use klog::protocol::api::k08_offset_commit::{self as commit, OffsetCommitRequest};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k01_fetch::{self as fetch, FetchRequest};
+use klog::internal::protocol::api::k02_list_offsets::{self as list, ListOffsetsRequest};
+use klog::internal::protocol::api::k08_offset_commit::{self as commit, OffsetCommitRequest};
+use klog::internal::protocol::error::ErrorCode;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 

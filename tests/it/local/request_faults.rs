@@ -8,14 +8,14 @@ mod waiting;
 
 use std::fs;
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::FetchRequest;
-use klog::protocol::api::k02_list_offsets::ListOffsetsRequest;
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k16_list_groups::ListGroupsRequest;
-use klog::protocol::api::k19_create_topics::CreateTopicsRequest;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::FetchRequest;
+use klog::internal::protocol::api::k02_list_offsets::ListOffsetsRequest;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k16_list_groups::ListGroupsRequest;
+use klog::internal::protocol::api::k19_create_topics::CreateTopicsRequest;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::Uuid;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;

@@ -3,17 +3,17 @@
 use std::fs;
 use std::process::Command;
 
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::protocol::api::k12_heartbeat::HeartbeatRequest;
-use klog::protocol::api::k14_sync_group::SyncGroupRequest;
-use klog::protocol::api::k22_init_producer_id::InitProducerIdRequest;
-use klog::protocol::api::k23_offset_for_leader_epoch::{
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::internal::protocol::api::k12_heartbeat::HeartbeatRequest;
+use klog::internal::protocol::api::k14_sync_group::SyncGroupRequest;
+use klog::internal::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::internal::protocol::api::k23_offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, RequestPartition, RequestTopic,
 };
-use klog::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp};
+use klog::internal::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp};
 
 use crate::support::produce::Produce;
 use crate::support::raw::RawConnection;

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 
-use klog::protocol::api::k01_fetch::{
+use klog::internal::protocol::api::k01_fetch::{
     FetchRequest, RequestForgottenTopicsData, RequestPartition, RequestTopic,
 };
 use nix::sys::signal::Signal;

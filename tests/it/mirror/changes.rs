@@ -4,11 +4,11 @@ use std::process::Command;
 use std::sync::mpsc;
 use std::time::Instant;
 
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k00_produce::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic,
 };
-use klog::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
+use klog::internal::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
 use nix::sys::signal::Signal;
 
 use crate::support::cli::{check, klog, lines, ok};

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use klog::protocol::api::k08_offset_commit::{
+use klog::internal::protocol::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::cli::{check, klog, lines, ok, topic_config};
 use crate::support::mirror_process::MirrorProcess;

@@ -3,12 +3,12 @@
 
 use std::process::Output;
 
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::protocol::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
-use klog::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
+use klog::internal::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klog::internal::protocol::error::ErrorCode;
 use tempfile::TempDir;
 
 use crate::support::blocking_producer::BlockingProducer;

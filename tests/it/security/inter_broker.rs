@@ -3,18 +3,18 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use klog::protocol::api::k43_elect_leaders::ElectLeadersRequest;
-use klog::protocol::api::k45_alter_partition_reassignments::AlterPartitionReassignmentsRequest;
-use klog::protocol::api::k46_list_partition_reassignments::ListPartitionReassignmentsRequest;
-use klog::protocol::api::k55_describe_quorum::DescribeQuorumRequest;
-use klog::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
-use klog::protocol::api::{
+use klog::internal::protocol::api::k43_elect_leaders::ElectLeadersRequest;
+use klog::internal::protocol::api::k45_alter_partition_reassignments::AlterPartitionReassignmentsRequest;
+use klog::internal::protocol::api::k46_list_partition_reassignments::ListPartitionReassignmentsRequest;
+use klog::internal::protocol::api::k55_describe_quorum::DescribeQuorumRequest;
+use klog::internal::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
+use klog::internal::protocol::api::{
     k19_create_topics as create, k20_delete_topics as delete, k33_alter_configs as alter,
     k37_create_partitions as grow, k44_incremental_alter_configs as incremental,
     k49_alter_client_quotas as quotas, k51_alter_user_scram_credentials as users,
 };
-use klog::protocol::codec::Wire as _;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::codec::Wire as _;
+use klog::internal::protocol::error::ErrorCode;
 use tempfile::TempDir;
 
 use crate::support::cli::{check, lines, ok};

@@ -10,10 +10,10 @@ use std::{fs, thread};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD as BASE64};
-use klog::protocol::api::k03_metadata::MetadataRequest;
-use klog::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
-use klog::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k03_metadata::MetadataRequest;
+use klog::internal::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use klog::internal::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
+use klog::internal::protocol::error::ErrorCode;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};

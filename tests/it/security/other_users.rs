@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use klog::broker::log::DataDir;
+use klog::internal::broker::log::DataDir;
 use rustix::process::geteuid;
 
 use crate::support::sandbox::Sandbox;

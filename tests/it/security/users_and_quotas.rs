@@ -6,27 +6,27 @@ use std::time::{Duration, Instant};
 
 use klog::broker::{FirstUser, Server};
 use klog::client::{Client, ClientConfig};
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::{
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::{
     FetchRequest, RequestPartition, RequestTopic as FetchedTopic,
 };
-use klog::protocol::api::k03_metadata as k03;
-use klog::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
-use klog::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::k22_init_producer_id::InitProducerIdRequest;
-use klog::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
-use klog::protocol::api::k50_describe_user_scram_credentials::{
+use klog::internal::protocol::api::k03_metadata as k03;
+use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::internal::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
+use klog::internal::protocol::api::k50_describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, RequestUser,
 };
-use klog::protocol::api::k51_alter_user_scram_credentials::{
+use klog::internal::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestDeletion,
 };
-use klog::protocol::codec::Records;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
-use klog::security::Password;
+use klog::internal::protocol::codec::Records;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use klog::internal::security::Password;
 
 use crate::support::cli::{check, klog, ok};
 use crate::support::in_process::InProcessCluster;
@@ -767,7 +767,7 @@ fn unauthenticated_requests_are_limited_and_not_charged_to_a_quota() {
         client_software_name: "a".into(),
         client_software_version: "1".into(),
     };
-    for _ in 0..klog::types::limits::LOGIN_MESSAGES_MAX {
+    for _ in 0..klog::internal::types::limits::LOGIN_MESSAGES_MAX {
         assert_eq!(raw.call(4, &request).throttle_time_ms, 0);
     }
     assert!(raw.read_frame().unwrap().is_none());

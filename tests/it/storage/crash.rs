@@ -9,11 +9,11 @@ use std::env;
 use std::path::Path;
 use std::time::Instant;
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::{self, FetchRequest};
-use klog::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::{self, FetchRequest};
+use klog::internal::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, split_batches};
 
 use crate::support::produce::Produce;
 use crate::support::random::Xorshift;

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::{self, FetchRequest};
-use klog::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::protocol::api::k21_delete_records::{self, DeleteRecordsRequest};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::{self, FetchRequest};
+use klog::internal::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k21_delete_records::{self, DeleteRecordsRequest};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, split_batches};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
 use crate::support::cli::ok;

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::cli::ok;
 use crate::support::produce::Produce;

@@ -5,9 +5,9 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use klog::protocol::api::k26_end_txn::EndTxnRequest;
-use klog::protocol::api::k65_describe_transactions::DescribeTransactionsRequest;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k26_end_txn::EndTxnRequest;
+use klog::internal::protocol::api::k65_describe_transactions::DescribeTransactionsRequest;
+use klog::internal::protocol::error::ErrorCode;
 use nix::errno::Errno;
 
 use crate::support::cli::{check, klog, ok};

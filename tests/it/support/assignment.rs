@@ -2,7 +2,9 @@
 
 use std::ops::Range;
 
-use klog::protocol::api::{k19_create_topics as k19, k45_alter_partition_reassignments as k45};
+use klog::internal::protocol::api::{
+    k19_create_topics as k19, k45_alter_partition_reassignments as k45,
+};
 
 use super::in_process::InProcessCluster;
 use super::raw::RawConnection;

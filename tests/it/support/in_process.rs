@@ -7,11 +7,11 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use klog::broker::peer::{FaultGate, PeerConnection, Secret};
 use klog::broker::{ClusterConfig, ListenerConfig, Server, ServerConfig};
-use klog::config::{self, Settings};
-use klog::protocol::api::Request;
-use klog::protocol::api::k30003_faults::FaultsRequest;
+use klog::internal::broker::peer::{FaultGate, PeerConnection, Secret};
+use klog::internal::config::{self, Settings};
+use klog::internal::protocol::api::Request;
+use klog::internal::protocol::api::k30003_faults::FaultsRequest;
 use klog::types::BrokerId;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
@@ -255,7 +255,7 @@ impl InProcessCluster {
         &self,
         number: i32,
         what: &str,
-        mut condition: impl FnMut(&klog::broker::Node) -> bool,
+        mut condition: impl FnMut(&klog::internal::broker::Node) -> bool,
     ) {
         let node = self.server(number).node();
         let mut updates = node.metadata.watch();

@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
-use klog::protocol::api::k01_fetch::{self as k01, FetchRequest};
-use klog::protocol::api::k03_metadata::{
+use klog::internal::protocol::api::k01_fetch::{self as k01, FetchRequest};
+use klog::internal::protocol::api::k03_metadata::{
     MetadataRequest, RequestTopic as AskedTopic, ResponsePartition,
 };
-use klog::protocol::api::k19_create_topics::{
+use klog::internal::protocol::api::k19_create_topics::{
     CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
 };
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, split_batches};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, split_batches};
 use serde_json::Value;
 
 use super::configs::LONG_SESSION;

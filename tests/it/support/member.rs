@@ -1,10 +1,12 @@
 //! The only member of a classic group, which sends its requests one by one.
 
-use klog::protocol::api::k08_offset_commit::{OffsetCommitRequest, RequestPartition, RequestTopic};
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::protocol::api::k13_leave_group::LeaveGroupRequest;
-use klog::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
-use klog::protocol::consumer_protocol::{Subscription, encode_assignment};
+use klog::internal::protocol::api::k08_offset_commit::{
+    OffsetCommitRequest, RequestPartition, RequestTopic,
+};
+use klog::internal::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::internal::protocol::api::k13_leave_group::LeaveGroupRequest;
+use klog::internal::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
+use klog::internal::protocol::consumer_protocol::{Subscription, encode_assignment};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 use super::raw::RawConnection;

@@ -1,9 +1,11 @@
 //! Builds Produce requests.
 
 use bytes::Bytes;
-use klog::protocol::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use klog::protocol::codec::Records;
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::api::k00_produce::{
+    ProduceRequest, RequestPartitionData, RequestTopicData,
+};
+use klog::internal::protocol::codec::Records;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::Uuid;
 
 /// Builds a Produce request for one topic. The defaults are `acks=all` and a timeout of 30 s.

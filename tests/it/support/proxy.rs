@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
-use klog::protocol::api::k00_produce::{
+use klog::internal::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestTopicData, ResponsePartitionResponse, ResponseTopic,
 };
-use klog::protocol::api::{ApiKey, Request};
-use klog::protocol::codec::{Reader, Wire as _, Writer};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::header::{RequestHeader, encode_request};
+use klog::internal::protocol::api::{ApiKey, Request};
+use klog::internal::protocol::codec::{Reader, Wire as _, Writer};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::header::{RequestHeader, encode_request};
 
 use super::node::Node;
 use super::wait::{TEST_TIMEOUT, until};

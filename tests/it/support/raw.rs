@@ -5,11 +5,11 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klog::protocol::api::Request;
-use klog::protocol::api::k03_metadata::{self, MetadataRequest};
-use klog::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
-use klog::protocol::codec::{Reader, Wire};
-use klog::protocol::header::{RequestHeader, encode_request};
+use klog::internal::protocol::api::Request;
+use klog::internal::protocol::api::k03_metadata::{self, MetadataRequest};
+use klog::internal::protocol::api::k19_create_topics::{self, CreateTopicsRequest};
+use klog::internal::protocol::codec::{Reader, Wire};
+use klog::internal::protocol::header::{RequestHeader, encode_request};
 
 use super::wait::{TEST_TIMEOUT, until};
 

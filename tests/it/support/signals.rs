@@ -1,6 +1,6 @@
 //! The signals that tests can send to stop a command.
 
-use klog::os::sys;
+use klog::internal::os::sys;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 

@@ -1,11 +1,11 @@
 //! The steps of a transaction, as single requests.
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k22_init_producer_id::InitProducerIdRequest;
-use klog::protocol::api::k24_add_partitions_to_txn as k24;
-use klog::protocol::api::k26_end_txn::EndTxnRequest;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k22_init_producer_id::InitProducerIdRequest;
+use klog::internal::protocol::api::k24_add_partitions_to_txn as k24;
+use klog::internal::protocol::api::k26_end_txn::EndTxnRequest;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 
 use super::produce::Produce;
 use super::raw::RawConnection;

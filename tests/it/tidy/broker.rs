@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::imports::{absolute_paths, code_of, cycles};
-use super::{Source, assert_none, sources};
+use super::{Source, assert_none, row_of, sources};
 
 /// Bottom first. A layer may use only those before it.
 const LAYERS: [&str; 11] = [
@@ -21,6 +21,11 @@ const LAYERS: [&str; 11] = [
     "server",
 ];
 
+/// The files of the running node, without the modules that have their own row in `MAY_IMPORT`.
+fn layered_sources() -> Vec<Source> {
+    sources("src/lib/broker").into_iter().filter(|source| source.module == "broker").collect()
+}
+
 /// The module path of a file, relative to `broker`.
 fn module_of(source: &Source) -> Vec<&str> {
     source
@@ -32,11 +37,12 @@ fn module_of(source: &Source) -> Vec<&str> {
         .collect()
 }
 
-/// Every `crate::` or `super::` path in `code` that leads into `broker`, relative to `broker`.
+/// Every `crate::` or `super::` path in `code` that leads into a layer, relative to `broker`.
 fn imports(module: &[&str], code: &str) -> Vec<Vec<String>> {
     let code = code.replace("pub(in crate::broker)", "");
     absolute_paths(&[&["broker"], module].concat(), &code)
         .into_iter()
+        .filter(|path| row_of(path) == "broker")
         .filter_map(|path| Some(path.strip_prefix(&["broker".to_owned()])?.to_vec()))
         .collect()
 }
@@ -61,7 +67,7 @@ fn forbidden(module: &[&str], code: &str) -> Vec<String> {
 #[test]
 fn no_import_runs_upward() {
     let mut bad = Vec::new();
-    for source in sources("src/lib/broker").iter().filter(|source| !module_of(source).is_empty()) {
+    for source in layered_sources().iter().filter(|source| !module_of(source).is_empty()) {
         bad.extend(
             forbidden(&module_of(source), &code_of(source))
                 .iter()
@@ -74,7 +80,7 @@ fn no_import_runs_upward() {
 #[test]
 fn the_modules_of_a_layer_form_no_cycle() {
     let mut edges = BTreeSet::new();
-    for source in sources("src/lib/broker") {
+    for source in layered_sources() {
         let module = module_of(&source);
         let Some(from) = module.get(..2).map(|from| from.join("::")) else { continue };
         let targets = imports(&module, &code_of(&source))
@@ -91,9 +97,7 @@ fn the_modules_of_a_layer_form_no_cycle() {
 #[test]
 fn node_has_methods_only_in_its_own_file() {
     let mut bad = Vec::new();
-    for source in
-        sources("src/lib/broker").iter().filter(|source| module_of(source) != ["api", "node"])
-    {
+    for source in layered_sources().iter().filter(|source| module_of(source) != ["api", "node"]) {
         source.ban("impl Node ", "belongs in api/node.rs", &mut bad);
     }
     assert_none(bad);
@@ -102,9 +106,8 @@ fn node_has_methods_only_in_its_own_file() {
 #[test]
 fn panics_and_poisoned_locks_are_handled_in_one_place() {
     let mut bad = Vec::new();
-    for source in sources("src/lib/broker")
-        .iter()
-        .filter(|source| !module_of(source).starts_with(&["runtime"]))
+    for source in
+        layered_sources().iter().filter(|source| !module_of(source).starts_with(&["runtime"]))
     {
         for pattern in ["tokio::spawn", "task::spawn", "thread::spawn"] {
             source.ban(pattern, "can lose a panic: use runtime::supervisor", &mut bad);
@@ -121,13 +124,13 @@ fn the_layer_check_sees_every_spelling() {
         ("use super::super::net::accept;", &["net::accept"]),
         ("fn f(node: &crate::broker::Node) {}", &["Node"]),
         (
-            "use crate::{log::Log, broker::{runtime::lock, state::{a, b}, }};",
+            "use crate::{os::A, broker::{log::Log, runtime::lock, state::{a, b}, }};",
             &["state::a", "state::b"],
         ),
         ("use super::super::*;", &["*"]),
         ("use crate::broker;", &[""]),
         (
-            "use super::watch::Watch; use crate::broker::telemetry::notices; use crate::wire::api;",
+            "use super::watch::Watch; use crate::broker::telemetry::notices; use crate::protocol::api;",
             &[],
         ),
     ] {

@@ -19,16 +19,16 @@ const KNOWN_CYCLES: &[(&str, usize)] = &[
     ("cluster::store::state", 17),
     // Records, commands and the image contain each other's types, and `decide` calls the rules,
     // which take its context.
-    ("controller::image", 19),
+    ("broker::controller::image", 19),
     // A group converts between the two protocols, and each step continues after its append.
-    ("group::state", 16),
+    ("broker::coordinator::group::state", 16),
     // Each facade calls its simulated twin, which implements the facade's traits or spawns tasks.
     ("host::net", 2),
     ("host::task", 7),
     // A segment holds its health, a read consults it, and verifying it is a read.
-    ("log::read", 5),
+    ("broker::log::read", 5),
     // A repair drives the refetcher, which reads the old segments through the repair's job.
-    ("log::integrity::repair", 2),
+    ("broker::log::integrity::repair", 2),
     // A simulated node or world owns its actors, and each actor acts on its owner.
     ("sim::node", 8),
     ("sim::servers::world", 9),

@@ -14,7 +14,6 @@ use super::{assert_none, sources};
 /// applies. Other files may name only global flags, unless the message names the subcommand.
 const OWNERS: &[(&str, &[&str])] = &[
     ("broker/", &["serve"]),
-    ("log/", &["serve"]),
     ("cluster/definition/environment.rs", &["acl add", "produce"]),
     ("cluster/lifecycle/services.rs", &["cluster up", "schema serve", "console"]),
     ("cluster/store/recovery.rs", &["serve"]),
@@ -29,16 +28,16 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("console/pages/users.rs", &["user delete"]),
     ("console/scan/", &["consume"]),
     ("registry/server/", &["schema serve"]),
-    ("toolkit/acls.rs", &["acl add"]),
-    ("toolkit/copy/", &["topic copy", "mirror"]),
-    ("toolkit/format/input", &["produce"]),
-    ("toolkit/format/", &["consume"]),
-    ("toolkit/lag.rs", &["mirror"]),
-    ("toolkit/listeners.rs", &["serve"]),
-    ("toolkit/log_end.rs", &["topic copy"]),
-    ("toolkit/mirror/", &["mirror"]),
-    ("toolkit/redrive/", &["topic redrive"]),
-    ("toolkit/reset.rs", &["group reset"]),
+    ("records/input", &["produce"]),
+    ("records/", &["consume"]),
+    ("tools/admin/acls.rs", &["acl add"]),
+    ("tools/admin/lag.rs", &["mirror"]),
+    ("tools/admin/listeners.rs", &["serve"]),
+    ("tools/admin/reset.rs", &["group reset"]),
+    ("tools/copy/mirror/", &["mirror"]),
+    ("tools/copy/redrive/", &["topic redrive"]),
+    ("tools/copy/", &["topic copy", "mirror"]),
+    ("tools/log_end.rs", &["topic copy"]),
 ];
 
 /// Matches `klog` and its arguments, up to the end of the quotation, clause or shell command.

@@ -4,7 +4,17 @@
 use super::{assert_none, sources};
 
 /// The modules that a simulated node or client runs.
-const SIMULATED: &[&str] = &["accept", "broker", "client", "log", "partition", "types"];
+const SIMULATED: &[&str] = &[
+    "types",
+    "security::tls",
+    "net",
+    "net::accept",
+    "client",
+    "broker::peer",
+    "broker::log",
+    "broker::partition",
+    "broker",
+];
 
 /// Each source of nondeterminism, and the files that may use it because no simulation runs them or
 /// because the use has no effect on a run.
@@ -31,7 +41,7 @@ const BANNED: &[(&str, &[&str])] = &[
             "broker/telemetry/notices.rs",
             "broker/drivers/quorum/quarantine.rs",
             "broker/drivers/quorum/recovery.rs",
-            "client/http/",
+            "net/http_client/",
             "client/sasl/",
         ],
     ),
@@ -40,7 +50,7 @@ const BANNED: &[(&str, &[&str])] = &[
         &[
             "broker/runtime/waker.rs",
             "broker/storage/partitions",
-            "client/blocking.rs",
+            "net/blocking.rs",
             "client/producer/compressor.rs",
         ],
     ),
@@ -51,8 +61,12 @@ const BANNED: &[(&str, &[&str])] = &[
 
 /// Like [`BANNED`], for an item of a module of the standard library.
 const BANNED_IMPORTS: &[(&str, &str, &[&str])] = &[
-    ("std::time::", "Instant", &["client/http/", "client/sasl/", "log/producers/budget.rs"]),
-    ("std::collections::", "HashMap", &["log/compaction/cleaner.rs"]),
+    (
+        "std::time::",
+        "Instant",
+        &["net/http_client/", "client/sasl/", "broker/log/producers/budget.rs"],
+    ),
+    ("std::collections::", "HashMap", &["broker/log/compaction/cleaner.rs"]),
     ("std::collections::", "HashSet", &[]),
 ];
 

@@ -1,9 +1,9 @@
 //! Frames captured from Apache Kafka and ten clients decode and re-encode to the same bytes.
 
 use bytes::Bytes;
-use klog::protocol::api::ApiKey;
-use klog::protocol::codec::{Reader, Writer};
-use klog::protocol::header::RequestHeader;
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::codec::{Reader, Writer};
+use klog::internal::protocol::header::RequestHeader;
 
 use crate::support::golden::{frame_lines, unhex};
 

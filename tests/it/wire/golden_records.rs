@@ -5,12 +5,12 @@ use std::fmt::Write as _;
 use std::fs;
 
 use bytes::Bytes;
-use klog::protocol::api::ApiKey;
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch::FetchResponse;
-use klog::protocol::codec::{Reader, Wire};
-use klog::protocol::header::RequestHeader;
-use klog::protocol::records::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch::FetchResponse;
+use klog::internal::protocol::codec::{Reader, Wire};
+use klog::internal::protocol::header::RequestHeader;
+use klog::internal::protocol::records::{
     Attributes, BatchBuilder, BatchOptions, BatchView, Compression, ControlType, DecompressedBatch,
     Header, ProducerStamp, Record, split_batches,
 };

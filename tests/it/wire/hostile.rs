@@ -6,23 +6,23 @@
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use klog::protocol::api::k01_fetch::{self, FetchRequest};
-use klog::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
-use klog::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
-use klog::protocol::api::k49_alter_client_quotas::{self, AlterClientQuotasRequest};
-use klog::protocol::api::k50_describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
-use klog::protocol::api::k51_alter_user_scram_credentials::{
+use klog::internal::protocol::api::k01_fetch::{self, FetchRequest};
+use klog::internal::protocol::api::k11_join_group::{JoinGroupRequest, RequestProtocol};
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
+use klog::internal::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
+use klog::internal::protocol::api::k49_alter_client_quotas::{self, AlterClientQuotasRequest};
+use klog::internal::protocol::api::k50_describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
+use klog::internal::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestDeletion,
 };
-use klog::protocol::api::{
+use klog::internal::protocol::api::{
     k32_describe_configs as k32, k33_alter_configs as k33, k37_create_partitions as k37,
     k44_incremental_alter_configs as k44,
 };
-use klog::protocol::error::ErrorCode;
-use klog::protocol::header::{RequestHeader, encode_request};
-use klog::protocol::records::{BatchBuilder, BatchMut, BatchOptions, Compression};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::header::{RequestHeader, encode_request};
+use klog::internal::protocol::records::{BatchBuilder, BatchMut, BatchOptions, Compression};
 
 use crate::support::golden::{frame_lines, unhex};
 use crate::support::in_process::InProcessCluster;

@@ -2,13 +2,13 @@
 //! frame's size.
 
 use bytes::Bytes;
-use klog::protocol::api::ApiKey;
-use klog::protocol::codec::Reader;
-use klog::protocol::header::RequestHeader;
-use klog::protocol::records::{
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::codec::Reader;
+use klog::internal::protocol::header::RequestHeader;
+use klog::internal::protocol::records::{
     BatchView, Compression, RecordError, compress, decompress, split_batches,
 };
-use klog::types::limits;
+use klog::internal::types::limits;
 
 use crate::support::allocator::peak_of;
 use crate::support::golden::{frame_lines, unhex};

@@ -7,14 +7,14 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::api::{
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::api::{
     ApiKey, k27_write_txn_markers as k27, k43_elect_leaders as k43,
     k45_alter_partition_reassignments as k45, k49_alter_client_quotas as k49,
     k51_alter_user_scram_credentials as k51,
 };
-use klog::protocol::codec::{Version, Wire as _, Writer};
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::codec::{Version, Wire as _, Writer};
+use klog::internal::protocol::error::ErrorCode;
 
 use crate::support::Node;
 use crate::support::cli::{check, ok};

@@ -1,7 +1,7 @@
 //! Translates the flags of Kafka's scripts, kcat and rpk. `docs/other-tools.md` lists them.
 
 use clap::Command;
-use klog::records::time::parse_duration;
+use klog::internal::records::time::parse_duration;
 
 use crate::error::Failure;
 use Action::{Alias, Convert, Hint};

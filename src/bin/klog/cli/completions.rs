@@ -10,7 +10,7 @@ use std::io::{self, Write as _};
 
 use clap::Arg;
 use clap_complete::Shell;
-use klog::cluster::FaultSpec;
+use klog::internal::cluster::FaultSpec;
 use serde_json::json;
 
 use super::{fixed_values, global_args, help};

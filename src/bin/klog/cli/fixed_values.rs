@@ -1,8 +1,8 @@
 //! Lists the completions that need no cluster, such as config keys and their values.
 
 use klog::client::{ClientConfig, PROPERTIES, Property};
-use klog::config::{self, Kind, Rule, Scope};
-use klog::registry::RegistryProperty;
+use klog::internal::config::{self, Kind, Rule, Scope};
+use klog::internal::registry::RegistryProperty;
 
 pub const DESERIALIZERS: &[&str] = &[
     "auto",

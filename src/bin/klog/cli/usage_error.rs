@@ -5,7 +5,7 @@ use std::error::Error as _;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgMatches, Command};
-use klog::tools::ToolError;
+use klog::internal::tools::ToolError;
 
 use super::help::choices;
 use super::synonyms;

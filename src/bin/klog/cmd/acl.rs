@@ -3,9 +3,10 @@
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{
-    Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, Permission, ResourceKind,
+    Acl, AclEntry, AclFilter, AclOperation, PatternFilter, Permission, ResourceKind,
 };
-use klog::tools::admin::acls::{
+use klog::internal::client::CLUSTER_NAME;
+use klog::internal::tools::admin::acls::{
     ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
 };
 use serde::Serialize;

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{
     AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, TopicInfo, Topics,
-    concurrently,
 };
-use klog::config::Scope as ConfigScope;
-use klog::tools::admin::retention::LossCheck;
-use klog::tools::admin::topic_config::{
+use klog::internal::client::concurrently;
+use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::retention::LossCheck;
+use klog::internal::tools::admin::topic_config::{
     Configs, DESCRIBE_TIMEOUT, effective, is_set_by, lowered_default, overrides,
 };
-use klog::types::{BrokerId, CollectMap as _};
+use klog::internal::types::CollectMap as _;
+use klog::types::BrokerId;
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs, InvalidValue, KeyValue};

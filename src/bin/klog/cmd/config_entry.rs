@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
-use klog::tools::admin::topic_config::DESCRIBE_TIMEOUT;
+use klog::internal::tools::admin::topic_config::DESCRIBE_TIMEOUT;
 use serde::Serialize;
 
 use crate::output::Output;

@@ -3,10 +3,10 @@
 use std::io::ErrorKind;
 use std::net::TcpListener;
 
-use klog::console::{
+use klog::internal::console::{
     ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, run_jq_worker,
 };
-use klog::os::{bind_listener, is_ipv6_loopback_in_use};
+use klog::internal::os::{bind_listener, is_ipv6_loopback_in_use};
 use serde::Serialize;
 use serde_json::json;
 use tokio::runtime::Builder;

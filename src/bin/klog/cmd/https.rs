@@ -1,7 +1,7 @@
 //! Loads the certificate of the registry or the console from its flags.
 
 use klog::client::{KeyStore, Password, StoreSource};
-use klog::registry::ServerTls;
+use klog::internal::registry::ServerTls;
 
 use crate::error::Failure;
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::TcpListener;
 
-use klog::os::{Acceptor, bind_ipv6_loopback};
+use klog::internal::os::{Acceptor, bind_ipv6_loopback};
 
 use crate::output::Output;
 

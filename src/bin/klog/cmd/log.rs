@@ -7,14 +7,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klog::broker::inspect::{
+use klog::internal::broker::inspect::{
     self, BatchHeader, DataDir, DataDirError, FoundBatch, Partition, Piece,
 };
-use klog::records::internal::DecodedRecord;
-use klog::records::jsonl::{self, Embed};
-use klog::records::output::OutputFormat;
-use klog::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
-use klog::records::time::format_time;
+use klog::internal::records::internal::DecodedRecord;
+use klog::internal::records::jsonl::{self, Embed};
+use klog::internal::records::output::OutputFormat;
+use klog::internal::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use klog::internal::records::time::format_time;
 use serde::Serialize;
 use serde_json::json;
 

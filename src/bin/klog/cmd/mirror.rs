@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use klog::client::{Cluster, TopicInfo, Topics};
-use klog::tools::ToolError;
-use klog::tools::checkpoint::CheckpointOwner;
-use klog::tools::copy::mirror::{
+use klog::internal::tools::ToolError;
+use klog::internal::tools::checkpoint::CheckpointOwner;
+use klog::internal::tools::copy::mirror::{
     Mirror, MirrorOptions, MirrorSummary, PlanEvent, TopicSelector, require_distinct_clusters,
 };
-use klog::tools::copy::{CLIENT_PROPERTIES, check_checkpoint_group, require_acks};
+use klog::internal::tools::copy::{CLIENT_PROPERTIES, check_checkpoint_group, require_acks};
 use klog::types::TopicName;
 use regex::Regex;
 use serde::Serialize;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klog::client::{ClientConfig, PROPERTIES, Property};
-use klog::registry::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY};
-use klog::types::CollectMap as _;
+use klog::internal::registry::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY};
+use klog::internal::types::CollectMap as _;
 use serde::Serialize;
 
 use crate::args;
@@ -194,7 +194,7 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
         let current = file.current.as_ref() == Some(name);
         let display = |(key, value): (&String, &String)| {
             (
-                klog::types::shown_key(key),
+                klog::internal::types::shown_key(key),
                 if is_secret(key, value) { "…".to_owned() } else { value.clone() },
             )
         };

@@ -1,7 +1,8 @@
 //! Maps client errors to failure codes and hints.
 
-use klog::client::{ApiKey, CONSUMER_PROTOCOL, ClientError, ConfigError, ErrorCode};
-use klog::config::{self, Scope};
+use klog::client::{ApiKey, ClientError, ConfigError, ErrorCode};
+use klog::internal::client::CONSUMER_PROTOCOL;
+use klog::internal::config::{self, Scope};
 
 use super::Failure;
 use super::acls::Resource;
@@ -41,7 +42,9 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
         ClientError::Unsupported { feature, .. } if feature == CONSUMER_PROTOCOL => {
             failed("unsupported").hint("use --protocol classic, which all brokers support")
         }
-        ClientError::Unsupported { feature, .. } if feature == klog::client::TOPIC_DEFAULTS => {
+        ClientError::Unsupported { feature, .. }
+            if feature == klog::internal::client::TOPIC_DEFAULTS =>
+        {
             failed("unsupported").hint(
                 "set the partition count and replication factor: 'klog topic create -p N \
                  --replicas N' or 'klog mirror --replicas N'",

@@ -1,6 +1,7 @@
 //! Maps the errors of local clusters to failure codes and hints.
 
-use klog::cluster::{ClusterError, DEFAULT_NAME, State};
+use klog::cluster::{ClusterError, State};
+use klog::internal::cluster::DEFAULT_NAME;
 use klog::types::BrokerId;
 
 use super::hints::{self, Hint, shell_quote};

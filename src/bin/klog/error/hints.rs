@@ -6,8 +6,9 @@
 use std::sync::OnceLock;
 
 use klog::client::AuthFailure;
-use klog::cluster::{DEFAULT_NAME, Home, named_by_environment};
-pub use klog::records::text::shell_quote;
+use klog::cluster::Home;
+use klog::internal::cluster::{DEFAULT_NAME, named_by_environment};
+pub use klog::internal::records::text::shell_quote;
 
 pub use super::acls::ASK_ADMIN;
 use super::acls::{RequiredAcls, Resource};

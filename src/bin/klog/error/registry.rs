@@ -1,7 +1,7 @@
 //! Maps schema registry errors to failure codes and hints.
 
 use klog::client::ConnectFailure;
-use klog::registry::RegistryError;
+use klog::internal::registry::RegistryError;
 
 use super::Failure;
 use super::connection::PROXY_DOWN;

@@ -1,6 +1,6 @@
 //! Maps the errors of serializers and deserializers to failures.
 
-use klog::registry::serdes::SerdeError;
+use klog::internal::registry::serdes::SerdeError;
 
 use super::Failure;
 

@@ -1,6 +1,6 @@
 //! Maps toolkit errors to the error codes and exit statuses of the command line.
 
-use klog::tools::{ToolError, ToolErrorKind};
+use klog::internal::tools::{ToolError, ToolErrorKind};
 
 use super::{Failure, from_client};
 

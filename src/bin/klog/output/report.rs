@@ -3,7 +3,7 @@
 
 use std::marker::PhantomData;
 
-pub use klog::records::text::{count_of, list_of};
+pub use klog::internal::records::text::{count_of, list_of};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -7,9 +7,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klog::cluster::{ShutdownSignal, ShutdownSignals};
-use klog::os::sys;
-use klog::tools::CancellationToken;
+use klog::internal::cluster::{ShutdownSignal, ShutdownSignals};
+use klog::internal::os::sys;
+use klog::internal::tools::CancellationToken;
 use nix::libc::SIGINT;
 use nix::sys::signal::{Signal, killpg, raise};
 use nix::unistd::tcgetpgrp;

@@ -6,14 +6,12 @@ use std::sync::OnceLock;
 
 use anyhow::Context as _;
 
-use klog::client::{
-    ClientConfig, ConfigError, Property as ClientProperty, ignored_login_options,
-    login_module_properties,
-};
-use klog::config::properties::providers::Providers;
-use klog::config::properties::{self, Property};
-use klog::registry::{ISSUER_PROPERTY, URL_PROPERTY};
-use klog::types::shown_key;
+use klog::client::{ClientConfig, ConfigError, Property as ClientProperty};
+use klog::internal::client::{ignored_login_options, login_module_properties};
+use klog::internal::config::properties::providers::Providers;
+use klog::internal::config::properties::{self, Property};
+use klog::internal::registry::{ISSUER_PROPERTY, URL_PROPERTY};
+use klog::internal::types::shown_key;
 
 use super::profiles::Profile;
 use super::registry_keys;

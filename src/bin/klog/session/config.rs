@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use anyhow::Context as _;
-use klog::client::{
-    ClientConfig, ConfigError, LoginMechanism, Password, Property, SecurityConfig, with_port,
-};
-use klog::cluster::{self, ClusterError};
+use klog::client::{ClientConfig, ConfigError, LoginMechanism, Password, Property, SecurityConfig};
+use klog::cluster::ClusterError;
+use klog::internal::client::with_port;
+use klog::internal::cluster;
 
 use super::client_file::{self, BOOTSTRAP_SERVERS, ClientFile};
 use super::profiles::{self, Profile, Profiles, SelectedProfile};
@@ -485,7 +485,7 @@ fn apply_explicit_properties(ctx: &Context, client: &mut ClientConfig) -> anyhow
         let Some((key, value)) = property.split_once('=').map(to_kafka_property) else {
             return Err(Failure::usage(format!(
                 "invalid -X '{}': expected KEY=VALUE",
-                klog::types::shown_key(property)
+                klog::internal::types::shown_key(property)
             ))
             .into());
         };

@@ -121,9 +121,11 @@ impl Profiles {
     }
 
     fn read_from(path: &Path) -> anyhow::Result<Profiles> {
-        match klog::config::text::read(path) {
+        match klog::internal::config::text::read(path) {
             Ok(text) => Profiles::parse(&text).with_context(|| path.display().to_string()),
-            Err(error) if klog::cluster::is_absent(path, &error) => Ok(Profiles::default()),
+            Err(error) if klog::internal::cluster::is_absent(path, &error) => {
+                Ok(Profiles::default())
+            }
             Err(error) => Err(error).with_context(|| path.display().to_string()),
         }
     }
@@ -132,8 +134,9 @@ impl Profiles {
         if text.trim().is_empty() {
             return Ok(Profiles::default());
         }
-        serde_yaml::from_str(text)
-            .map_err(|error| Failure::usage(klog::config::yaml::problem(text, &error)).into())
+        serde_yaml::from_str(text).map_err(|error| {
+            Failure::usage(klog::internal::config::yaml::problem(text, &error)).into()
+        })
     }
 
     fn write(&self, path: &Path) -> anyhow::Result<()> {

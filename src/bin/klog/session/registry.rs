@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 use klog::client::{ClientConfig, Property};
 use klog::cluster::Service;
-use klog::registry::{
+use klog::internal::registry::{
     ISSUER_PROPERTY, RegistryClient, RegistryConfig, URL_PROPERTY, USER_INFO_PROPERTY,
 };
 

@@ -1,6 +1,6 @@
 //! Classifies the client properties of the schema registry.
 
-use klog::registry::{ISSUER_PROPERTY, RegistryProperty, USER_INFO_PROPERTY};
+use klog::internal::registry::{ISSUER_PROPERTY, RegistryProperty, USER_INFO_PROPERTY};
 
 /// Whether `key` configures the registry client instead of the Kafka client.
 pub fn is_property(key: &str) -> bool {

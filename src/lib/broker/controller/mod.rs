@@ -1,4 +1,4 @@
-//! *Internal.* The controller's state machine for cluster metadata: brokers, topics, partitions,
+//! The controller's state machine for cluster metadata: brokers, topics, partitions,
 //! configs, ACLs and producer ids.
 //!
 //! A change takes three steps:
@@ -52,9 +52,9 @@ pub use error::{ControllerError, Ineligibility};
 pub use image::{Broker, ClusterImage, Partition, Topic};
 pub use leases::{Leases, SilentBroker};
 pub use record::{Record, RecordError};
-pub use reply::{
-    Altered, Created, Elected, IsrChangeResult, PartitionsAdded, Reassigned, Removed, Reply,
-};
+#[cfg(test)]
+pub use reply::Altered;
+pub use reply::{Created, Elected, IsrChangeResult, PartitionsAdded, Reassigned, Removed, Reply};
 pub use size::{TooLarge, check_size};
 pub(crate) use unclean::{
     LogReport, LogReports, OfflinePartition, Survey, Trigger, UncleanElection,

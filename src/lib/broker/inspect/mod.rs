@@ -1,4 +1,4 @@
-//! *Internal.* Offline inspection of logs that klog or Apache Kafka wrote, including damaged ones.
+//! Offline inspection of logs that klog or Apache Kafka wrote, including damaged ones.
 //!
 //! [`scan`] reads the batches of a segment and continues past damage. [`verify`] checks a
 //! partition's files against each other. [`repair`] removes damage and keeps the valid batches. No
@@ -19,12 +19,12 @@ use crate::broker::log::{
     partition_of,
 };
 pub use crate::broker::log::{DataDir, DataDirError};
-pub use crate::protocol::records::{BatchHeader, Compression, Headers, RecordError};
+pub use crate::protocol::records::BatchHeader;
 use crate::types::{OrderBy as _, files};
 pub use corrupt::{Corrupted, corrupt};
-pub use repair::{Repair, Repaired, repair, repair_data_dir};
+pub use repair::{Repaired, repair, repair_data_dir};
 pub use scan::{FoundBatch, Piece, scan};
-pub use verify::{Problem, Verified, verify, verify_data_dir};
+pub use verify::{Verified, verify, verify_data_dir};
 
 /// A partition directory.
 #[derive(Clone, Debug, PartialEq, Eq)]

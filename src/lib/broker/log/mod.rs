@@ -1,4 +1,4 @@
-//! *Internal.* The storage of one partition, in Kafka's file formats: segments, indexes, producer
+//! The storage of one partition, in Kafka's file formats: segments, indexes, producer
 //! state, recovery, retention and compaction.
 //!
 //! The caller holds the partition's lock and passes in the time. Leadership and the high watermark
@@ -33,8 +33,9 @@ use crate::protocol::records;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 
 pub use append::Appended;
-pub use compaction::cleaner::{AbortedRanges, Cleaner, CleanerParams, KeyOffsets, LastOfProducer};
-pub use compaction::job::{COMPACTING, CompactJob, Compacted, is_exchanging};
+#[cfg(test)]
+pub use compaction::job::COMPACTING;
+pub use compaction::job::{CompactJob, Compacted, is_exchanging};
 pub(crate) use compaction::removal_offset::RemovalBounds;
 pub use data_dir::{Checkpoint, DataDir, DataDirError, FoundPartition, MetaProperties, Offsets};
 pub use error::{AppendError, LogError, ReadError};
@@ -52,10 +53,12 @@ pub(crate) use journal::{
 pub use maintenance::flush::{FlushJob, FlushResult};
 pub use maintenance::housekeeping::Housekeeping;
 pub use maintenance::removal::{Removal, set_stray_aside};
+pub use producers::ProducerView;
 pub use producers::proof::{TxnProof, VerificationGuard};
 pub use producers::verification::EndTxn;
-pub use producers::{Marker, ProducerView};
-pub use read::{Batches, ReadBounds, ReadFrom, TimedOffset};
+#[cfg(test)]
+pub use read::Batches;
+pub use read::{ReadBounds, ReadFrom, TimedOffset};
 pub use recovery::listing::{SWAP_ENDING, SWAP_LEFT, allow_gaps, gaps_end};
 pub use recovery::open::{RecoveryParams, is_too_far};
 pub use segment::index::AbortedTxn;

@@ -1,4 +1,4 @@
-//! *Internal.* The metadata quorum: leader election and log replication with Raft, built on the
+//! The metadata quorum: leader election and log replication with Raft, built on the
 //! `raft` crate.
 //!
 //! Entries are opaque bytes. The caller passes messages and clock ticks to a [`Quorum`], and

@@ -1,4 +1,4 @@
-//! *Internal.* The replication state machine of one partition: leadership, ISR, high watermark and
+//! The replication state machine of one partition: leadership, ISR, high watermark and
 //! pending acknowledgements.
 //!
 //! It has no I/O or clock. [`Replica::step`] takes the time and an [`Event`], and produces

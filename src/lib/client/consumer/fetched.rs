@@ -102,7 +102,6 @@ pub struct FetchedBatch<'a> {
 }
 
 /// A record batch as it was fetched, for a caller that decompresses batches on several threads.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct StoredBatch<'a> {
     fetched: &'a Fetched,

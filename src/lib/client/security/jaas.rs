@@ -68,7 +68,6 @@ pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
 }
 
 /// Returns the options in a `sasl.jaas.config` value that have no effect in klog.
-#[doc(hidden)]
 pub fn ignored_login_options(jaas: &str) -> Vec<&str> {
     let is_expanded = login_module_properties(jaas).is_some();
     let is_applied = |name: &str| {

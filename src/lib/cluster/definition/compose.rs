@@ -20,7 +20,6 @@ use crate::config::Settings;
 use crate::types::BrokerId;
 
 /// The Compose project of a cluster.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ComposeProject {
@@ -40,7 +39,6 @@ pub struct ComposeProject {
 }
 
 /// An additional listener of one node.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PublishedListener {
@@ -197,7 +195,6 @@ impl Environment {
 
 /// In a node of a local cluster, returns the sensitive broker configs, which the launcher keeps off
 /// the command line.
-#[doc(hidden)]
 pub fn sensitive_node_configs() -> Settings {
     std::env::var(spawn::SENSITIVE_CONFIGS)
         .ok()

@@ -1,7 +1,7 @@
 //! Fault injection: network faults, paused nodes, request faults and request traces.
 
-pub(super) mod heal;
-pub(super) mod network;
-pub(super) mod pause;
-pub(super) mod requests;
-pub(super) mod trace;
+pub(crate) mod heal;
+pub(crate) mod network;
+pub(crate) mod pause;
+pub(crate) mod requests;
+pub(crate) mod trace;

@@ -1,14 +1,14 @@
 //! Starts clusters and their services, provisions them, changes their membership and removes
 //! temporary ones.
 
-pub(super) mod command;
-pub(super) mod keep_topics;
-pub(super) mod log_maintenance;
-pub(super) mod membership;
+pub(crate) mod command;
+pub(crate) mod keep_topics;
+pub(crate) mod log_maintenance;
+pub(crate) mod membership;
 pub(super) mod provision;
-pub(super) mod rejoin;
+pub(crate) mod rejoin;
 pub(super) mod restore;
-pub(super) mod services;
+pub(crate) mod services;
 pub(super) mod start;
-pub(super) mod temporary;
-pub(super) mod up;
+pub(crate) mod temporary;
+pub(crate) mod up;

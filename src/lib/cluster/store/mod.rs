@@ -1,9 +1,9 @@
 //! The files of a cluster, and the recovery of its state if they are lost, copied or moved.
 
-pub(super) mod data_dir;
-pub(super) mod home;
+pub(crate) mod data_dir;
+pub(crate) mod home;
 pub(super) mod recovery;
 pub(super) mod relocation;
-pub(super) mod snapshots;
-pub(super) mod staging;
+pub(crate) mod snapshots;
+pub(crate) mod staging;
 pub(super) mod state;

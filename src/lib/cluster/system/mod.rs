@@ -3,5 +3,5 @@
 mod addresses;
 pub(super) mod ports;
 pub(super) mod process;
-pub(super) mod signals;
+pub(crate) mod signals;
 pub(super) mod spawn;

@@ -8,7 +8,7 @@ use crate::protocol::codec::message;
 message! {
     /// The QuorumReport request.
     QuorumReportRequest {}
-    /// The QuorumReport response. The `raft` module encodes the report.
+    /// The QuorumReport response. `broker::quorum` encodes the report.
     QuorumReportResponse {
         report: Bytes => 0..,
     }

@@ -77,20 +77,13 @@ pub mod k30000_raft;
 pub mod k30001_control;
 pub mod k30002_forward;
 pub mod k30003_faults;
-#[doc(hidden)]
 pub mod k30004_share_state;
-#[doc(hidden)]
 pub mod k30006_broker_report;
-#[doc(hidden)]
 pub mod k30007_load_faults;
-#[doc(hidden)]
 pub mod k30008_trace;
-#[doc(hidden)]
 pub mod k30009_maintain_logs;
-#[doc(hidden)]
 pub mod k30012_describe_logs;
 pub mod k30020_quorum_report;
-#[doc(hidden)]
 pub mod k30030_describe_fetches;
 
 /// A request, with its response type.

@@ -35,7 +35,7 @@ mod skim;
 mod tests;
 mod zstandard;
 
-pub use batch::{BatchView, Batches, DecompressedBatch, split_batches};
+pub use batch::{BatchView, DecompressedBatch, split_batches};
 pub use builder::{BatchBuilder, BatchFull, BatchOptions};
 pub use codec::Compression;
 pub use compression::{compress, decompress};
@@ -46,7 +46,6 @@ pub use header::{
 };
 pub use legacy::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter, ends_inside_field};
-pub use skim::Skimmed;
 
 /// An error from parsing a batch or a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! An inter-broker connection through a slow proxy. The simulation has the silent connections.
 
-use klog::broker::peer::PeerConnectionClass;
+use klog::internal::broker::peer::PeerConnectionClass;
 
 use super::relay::{Mode, Relay};
 use crate::support::assignment::create;

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use klog::protocol::api::k21_delete_records as k21;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions};
+use klog::internal::protocol::api::k21_delete_records as k21;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 use klog::types::Offset;
 
 use super::{TOPIC, create, leader, partition, produce, wait_for_isr};

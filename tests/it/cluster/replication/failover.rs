@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use super::{TOPIC, consume, create, leader, produce, wait_for_isr, wait_until_replicated};
 use crate::support::in_process::{InProcessCluster, block};

@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 
-use klog::protocol::api::k01_fetch as k01;
-use klog::protocol::codec::Records;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::k01_fetch as k01;
+use klog::internal::protocol::codec::Records;
+use klog::internal::protocol::error::ErrorCode;
 
 use super::{TOPIC, create, fetch_at, leader, produce, wait_for_isr, wait_until_replicated};
 use crate::support::in_process::InProcessCluster;

@@ -1,10 +1,10 @@
 //! The high watermark, and followers that leave and rejoin the ISR.
 
-use klog::broker::Node;
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::api::k01_fetch as k01;
-use klog::protocol::api::k18_api_versions::ApiVersionsRequest;
-use klog::protocol::error::ErrorCode;
+use klog::internal::broker::Node;
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::api::k01_fetch as k01;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
+use klog::internal::protocol::error::ErrorCode;
 
 use super::{
     TOPIC, consume, create, latest, leader, non_controller_follower, partition, produce,

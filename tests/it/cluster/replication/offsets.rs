@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use klog::protocol::api::k20_delete_topics::DeleteTopicsRequest;
-use klog::protocol::api::{
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::{
     k08_offset_commit as k08, k09_offset_fetch as k09, k10_find_coordinator as k10,
 };
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::error::ErrorCode;
 
 use super::{TOPIC, create, leader, non_controller_follower, partition, wait_for_isr};
 use crate::support::in_process::{InProcessCluster, block};

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf as _, Bytes};
-use klog::broker::controller::{ClusterImage, Partition, Record};
-use klog::broker::quorum::{Output, Quorum, QuorumConfig};
-use klog::os::DirDisk;
+use klog::internal::broker::controller::{ClusterImage, Partition, Record};
+use klog::internal::broker::quorum::{Output, Quorum, QuorumConfig};
+use klog::internal::os::DirDisk;
 use klog::types::{BrokerId, PartitionIndex, ProducerId, TopicId, TopicName};
 
 use super::numbers;

@@ -1,11 +1,11 @@
 //! Injects errors into every version of every API that a node advertises, and checks the field that
 //! reports them.
 
-use klog::cluster::FaultSpec;
-use klog::protocol::api::{self, ApiKey, Request};
-use klog::protocol::codec::{Reader, Wire, Writer};
-use klog::protocol::error::ErrorCode;
-use klog::protocol::header::RequestHeader;
+use klog::internal::cluster::FaultSpec;
+use klog::internal::protocol::api::{self, ApiKey, Request};
+use klog::internal::protocol::codec::{Reader, Wire, Writer};
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::header::RequestHeader;
 use klog::types::Uuid;
 
 use super::{Fixture, add};

@@ -1,8 +1,8 @@
 //! What injected Produce errors store, and what they let a producer conclude.
 
-use klog::protocol::api::k00_produce::ProduceRequest;
-use klog::protocol::error::ErrorCode;
-use klog::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp};
+use klog::internal::protocol::api::k00_produce::ProduceRequest;
+use klog::internal::protocol::error::ErrorCode;
+use klog::internal::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp};
 
 use super::{Fixture, hits, produce, produce_errors};
 use crate::support::produce::Produce;

@@ -3,9 +3,9 @@
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStderr, Stdio};
 
-use klog::protocol::api::k01_fetch::FetchRequest;
-use klog::protocol::api::k12_heartbeat::HeartbeatRequest;
-use klog::protocol::api::k15_describe_groups::DescribeGroupsRequest;
+use klog::internal::protocol::api::k01_fetch::FetchRequest;
+use klog::internal::protocol::api::k12_heartbeat::HeartbeatRequest;
+use klog::internal::protocol::api::k15_describe_groups::DescribeGroupsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! Faults that are added while a fetch is waiting.
 
-use klog::protocol::api::Request;
-use klog::protocol::api::k01_fetch::{FetchRequest, FetchResponse};
-use klog::protocol::api::k78_share_fetch::ShareFetchRequest;
-use klog::protocol::error::ErrorCode;
+use klog::internal::protocol::api::Request;
+use klog::internal::protocol::api::k01_fetch::{FetchRequest, FetchResponse};
+use klog::internal::protocol::api::k78_share_fetch::ShareFetchRequest;
+use klog::internal::protocol::error::ErrorCode;
 
 use super::{Fixture, add, produce_errors};
 use crate::support::raw::RawConnection;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use klog::client::{ClientConfig, PROPERTIES};
-use klog::registry::RegistryProperty;
+use klog::internal::registry::RegistryProperty;
 
 use super::markdown::{check_generated, code, escape, heading, row};
 

@@ -1,6 +1,6 @@
 //! Generates the tables of `docs/configuration.md` from the config keys.
 
-use klog::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
+use klog::internal::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
 
 use super::markdown::{check_generated, code, escape, heading, row};
 

@@ -139,13 +139,13 @@ fn recovers(cluster: &LocalCluster, outputs: &Outputs, path: &Path, what: &str) 
 fn last_records(cluster: &LocalCluster, node: i32, partition: &str) -> Option<LastRecords> {
     use std::ops::ControlFlow::Continue;
     let mut last = std::collections::BTreeMap::new();
-    for segment in &klog::broker::inspect::partitions(&cluster.data(node).join(partition))
+    for segment in &klog::internal::broker::inspect::partitions(&cluster.data(node).join(partition))
         .ok()?
         .first()?
         .segments
     {
-        let scanned = klog::broker::inspect::scan(&segment.path, |piece| {
-            if let klog::broker::inspect::Piece::Batch(batch) = piece {
+        let scanned = klog::internal::broker::inspect::scan(&segment.path, |piece| {
+            if let klog::internal::broker::inspect::Piece::Batch(batch) = piece {
                 let read = batch.records(|offset, _, record| {
                     last.insert(
                         record.key.unwrap().to_vec(),

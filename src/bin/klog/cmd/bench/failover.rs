@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use klog::client::{Consumer, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
-use klog::cluster::{Cluster, ClusterError, Home, TemporaryCluster, named_by_environment};
+use klog::cluster::{Cluster, ClusterError, Home, TemporaryCluster};
+use klog::internal::cluster::named_by_environment;
 use klog::types::{BrokerId, TopicName};
 use serde::Serialize;
 

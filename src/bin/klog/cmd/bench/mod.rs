@@ -14,8 +14,9 @@ use klog::client::{
     ClientError, Consumer, DeliveryReport, Event, NewRecord, NewTopic, Position, Producer,
     PushError, TopicWriter,
 };
-use klog::tools::offsets::NO_LEADER_TIMEOUT;
-use klog::types::{TopicName, TopicPartition, limits};
+use klog::internal::tools::offsets::NO_LEADER_TIMEOUT;
+use klog::internal::types::limits;
+use klog::types::{TopicName, TopicPartition};
 use serde::Serialize;
 
 use crate::args::{self, InvalidValue};

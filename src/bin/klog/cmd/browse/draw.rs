@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klog::console::browse::{Payload, Record, Search};
-use klog::records::offset_expr::OffsetExpr;
+use klog::internal::console::browse::{Payload, Record, Search};
+use klog::internal::records::offset_expr::OffsetExpr;
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Style;

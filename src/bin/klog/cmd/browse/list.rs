@@ -6,11 +6,11 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use klog::console::browse::{
+use klog::internal::console::browse::{
     Batch, Browser, Cursor, ReadEnd, ReadError, Reader, Record, Request, Selection,
 };
-use klog::records::offset_expr::OffsetExpr;
-use klog::types::backoff;
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::types::backoff;
 
 use crate::cmd::screen::table::Scroll;
 

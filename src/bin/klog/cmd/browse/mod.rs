@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klog::client::{ClientConfig, Cluster, Isolation};
-use klog::console::browse::{Browser, BrowserConfig, FORMATS, Formats};
+use klog::internal::console::browse::{Browser, BrowserConfig, FORMATS, Formats};
 use klog::types::TopicName;
 
 use super::screen::{self, Screen};

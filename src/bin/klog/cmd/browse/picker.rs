@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use klog::client::{Cluster, TopicInfo};
-use klog::console::browse::Browser;
-use klog::types::{OrderBy as _, TopicName};
+use klog::internal::console::browse::Browser;
+use klog::internal::types::OrderBy as _;
+use klog::types::TopicName;
 use ratatui::Frame;
 use ratatui::style::Style;
 use ratatui::text::{Line, Text};

@@ -1,7 +1,7 @@
 //! Edits one line of text.
 
 use crossterm::event::KeyCode;
-use klog::types::visible;
+use klog::internal::types::visible;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthChar as _;

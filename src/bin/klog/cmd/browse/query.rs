@@ -2,9 +2,9 @@
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, civil};
-use klog::console::browse::Search;
-use klog::records::offset_expr::{OffsetExpr, parse_offset};
-use klog::records::time::invalid_time_message;
+use klog::internal::console::browse::Search;
+use klog::internal::records::offset_expr::{OffsetExpr, parse_offset};
+use klog::internal::records::time::invalid_time_message;
 
 /// Text that starts like this is a jq expression, without a change of the mode.
 const JQ_PREFIXES: [&str; 7] =

@@ -1,7 +1,7 @@
 //! Says how much of the topic a list covers. It is called complete only if nothing was left out.
 
-use klog::console::browse::Search;
-use klog::records::offset_expr::OffsetExpr;
+use klog::internal::console::browse::Search;
+use klog::internal::records::offset_expr::OffsetExpr;
 
 use super::list::{EdgeState, RecordList};
 

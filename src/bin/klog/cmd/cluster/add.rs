@@ -1,7 +1,8 @@
 //! `klog cluster add`: adds a node to a local cluster.
 
-use klog::client::TRANSACTIONS_TOPIC;
-use klog::cluster::{Cluster, PortChoice, ShutdownSignals};
+use klog::cluster::{Cluster, PortChoice};
+use klog::internal::client::TRANSACTIONS_TOPIC;
+use klog::internal::cluster::ShutdownSignals;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;

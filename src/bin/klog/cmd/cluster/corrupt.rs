@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::broker::inspect;
 use klog::cluster::Cluster;
-use klog::types::{BrokerId, Offset, TopicPartition, visible};
+use klog::internal::broker::inspect;
+use klog::internal::types::visible;
+use klog::types::{BrokerId, Offset, TopicPartition};
 use serde::Serialize;
 use serde_json::json;
 

@@ -1,7 +1,8 @@
 //! `klog cluster decommission`: moves the replicas off a node, then removes it from a local
 //! cluster.
 
-use klog::cluster::{Cluster, DrainProgress, Home, PlannedReassignment};
+use klog::cluster::{Cluster, DrainProgress, Home};
+use klog::internal::cluster::PlannedReassignment;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klog::cluster::{
-    DEFAULT_NAME, Description, Environment, Home, NODES_MAX, OptionChange, PortChoice,
-    named_by_environment,
+use klog::cluster::{Environment, Home, PortChoice};
+use klog::internal::cluster::{
+    DEFAULT_NAME, Description, NODES_MAX, OptionChange, named_by_environment,
 };
-use klog::config;
+use klog::internal::config;
 
 use super::{NamedClusterArgs, select_home};
 use crate::args::items;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use klog::client::{ClientError, ErrorCode, TRANSACTIONS_TOPIC, Topics};
-use klog::tools::admin::reset::TopicSelection;
+use klog::client::{ClientError, ErrorCode, Topics};
+use klog::internal::client::TRANSACTIONS_TOPIC;
+use klog::internal::tools::admin::reset::TopicSelection;
 use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 

@@ -1,6 +1,8 @@
 //! `klog cluster fault`: adds, lists and removes request faults.
 
-use klog::cluster::{FaultSpec, add_request_fault, remove_request_faults, request_faults};
+use klog::internal::cluster::{
+    FaultSpec, add_request_fault, remove_request_faults, request_faults,
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klog::cluster::{Cluster, ClusterError, ClusterState, DELAY_MS_MAX};
+use klog::cluster::{Cluster, ClusterError, ClusterState};
+use klog::internal::cluster::DELAY_MS_MAX;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
@@ -161,7 +162,7 @@ fn parse_delay(text: &str) -> Result<u32, Failure> {
 fn heal(args: HealArgs, ctx: &Context) -> anyhow::Result<()> {
     let ids = unique_ids(args.node);
     let home = args.cluster.home(ctx)?;
-    let state = runtime()?.block_on(klog::cluster::heal(&home, &ids))?;
+    let state = runtime()?.block_on(klog::internal::cluster::heal(&home, &ids))?;
     show(&state, ctx.out)
 }
 

@@ -4,9 +4,9 @@ use std::io::{self, Write as _};
 
 use anyhow::Context as _;
 use klog::client::{KeyStore, StoreSource};
-use klog::cluster::TokenIssuer;
-use klog::os::bind_listener;
-use klog::registry::ServerTls;
+use klog::internal::cluster::TokenIssuer;
+use klog::internal::os::bind_listener;
+use klog::internal::registry::ServerTls;
 use serde::Serialize;
 use serde_json::json;
 

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klog::cluster::{Cluster, ClusterState, Home, NodeState, Service, ServiceStatus};
+use klog::cluster::{Cluster, ClusterState, Home, NodeState, Service};
+use klog::internal::cluster::ServiceStatus;
 use serde::Serialize;
 use serde_json::json;
 

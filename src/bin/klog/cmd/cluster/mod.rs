@@ -32,11 +32,9 @@ use std::path::PathBuf;
 use std::pin::{Pin, pin};
 
 use anyhow::Context as _;
-use klog::client::with_port;
-use klog::cluster::{
-    ClusterError, ClusterState, Home, NodeState, PortChoice, ShutdownSignals, named_by_environment,
-    names, temporary_clusters,
-};
+use klog::cluster::{ClusterError, ClusterState, Home, NodeState, PortChoice, names};
+use klog::internal::client::with_port;
+use klog::internal::cluster::{ShutdownSignals, named_by_environment, temporary_clusters};
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
 
@@ -134,7 +132,7 @@ pub fn command() -> Subcommand {
         .complete("cluster", Names::Clusters)
         .complete("api", Names::Apis)
         .complete("error", Names::Errors)
-        .complete("unset", Names::Configs(klog::config::Scope::Broker))
+        .complete("unset", Names::Configs(klog::internal::config::Scope::Broker))
         .complete("sasl", Names::Fixed(&["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]))
         .complete("with", Names::Fixed(&["registry", "console"]))
         .complete(

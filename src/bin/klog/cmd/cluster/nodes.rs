@@ -1,9 +1,8 @@
 //! `klog cluster kill`, `pause`, `resume`, `stop` and `start`: control the processes of a local
 //! cluster.
 
-use klog::cluster::{
-    Cluster, ClusterError, ClusterState, Home, Readiness, State, Status, spread_leaders, stranded,
-};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Home, Readiness, State, Status};
+use klog::internal::cluster::{spread_leaders, stranded};
 use klog::types::BrokerId;
 use serde::Serialize;
 

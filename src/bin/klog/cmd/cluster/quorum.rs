@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use klog::client::{Admin, ClientError, QuorumInfo, QuorumMember};
 use klog::cluster::{ClusterError, Home};
-use klog::records::time::now_ms;
+use klog::internal::records::time::now_ms;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;

@@ -4,8 +4,9 @@ use std::fmt::Display;
 use std::path::Path;
 use std::time::Duration;
 
-use klog::cluster::{Cluster, KeepTopicsOutcome, OpenClients, ShutdownSignals, StagedData};
-use klog::tools::admin::retention;
+use klog::cluster::Cluster;
+use klog::internal::cluster::{KeepTopicsOutcome, OpenClients, ShutdownSignals, StagedData};
+use klog::internal::tools::admin::retention;
 use serde::Serialize;
 use serde_json::json;
 

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use klog::cluster::{Cluster, ClusterError, ClusterState, Readiness, ShutdownSignals, State};
+use klog::cluster::{Cluster, ClusterError, ClusterState, Readiness, State};
+use klog::internal::cluster::ShutdownSignals;
 use klog::types::BrokerId;
 
 use super::nodes::{check_leaders, existing_nodes, warn_if_not_ready};

@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use klog::cluster::{Cluster, ClusterState, cluster_id, has_quorum};
+use klog::cluster::{Cluster, ClusterState};
+use klog::internal::cluster::{cluster_id, has_quorum};
 use serde::Serialize;
 use serde_json::json;
 

@@ -5,9 +5,9 @@ mod hold;
 use std::ffi::OsString;
 
 use klog::cluster::{
-    self, CommandOutcome, DescribedNode, Died, Environment, Home, NODES_DEFAULT, Plan, PortChoice,
-    ShutdownSignal, State, TemporaryCluster, Topic, numbered,
+    DescribedNode, Died, Environment, Home, Plan, PortChoice, State, TemporaryCluster, Topic,
 };
+use klog::internal::cluster::{self, CommandOutcome, NODES_DEFAULT, ShutdownSignal, numbered};
 use klog::types::{BrokerId, TopicName};
 
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};

@@ -1,7 +1,7 @@
 //! Resolves secret references such as `${env:NAME}` in the passwords of `cluster.yaml`.
 
 use klog::cluster::Environment;
-use klog::config::properties::providers::Providers;
+use klog::internal::config::properties::providers::Providers;
 
 use crate::error::Failure;
 

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use klog::cluster::{ClusterState, Home, Service, ServiceStatus};
+use klog::cluster::{ClusterState, Home, Service};
+use klog::internal::cluster::ServiceStatus;
 use klog::types::BrokerId;
 use serde::Serialize;
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use klog::cluster::{Cluster, Home, Snapshot, check_snapshot_name};
-use klog::records::time::format_time;
+use klog::cluster::{Cluster, Home};
+use klog::internal::cluster::{Snapshot, check_snapshot_name};
+use klog::internal::records::time::format_time;
 use serde::Serialize;
 use serde_json::json;
 

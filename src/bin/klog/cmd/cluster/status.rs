@@ -4,10 +4,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use klog::broker::inspect::awaiting_repair;
-use klog::cluster::{
-    Cluster, ClusterState, Home, NodeStatus, Partitions, Role, ServiceStatus, State, Status,
-};
+use klog::cluster::{Cluster, ClusterState, Home, Partitions, State, Status};
+use klog::internal::broker::inspect::awaiting_repair;
+use klog::internal::cluster::{NodeStatus, Role, ServiceStatus};
 use serde::Serialize;
 use serde_json::json;
 

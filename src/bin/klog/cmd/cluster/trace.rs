@@ -2,9 +2,10 @@
 
 use std::io::{self, Write};
 
-use klog::cluster::{FaultSpec, RequestTrace, TraceEvent, TracedRequest};
-use klog::records::time::format_time;
-use klog::types::{BrokerId, visible};
+use klog::internal::cluster::{FaultSpec, RequestTrace, TraceEvent, TracedRequest};
+use klog::internal::records::time::format_time;
+use klog::internal::types::visible;
+use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
 

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klog::cluster::{
-    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Environment, Home, Plan,
-    PortChoice, Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
+    Cluster, ClusterState, Environment, Home, Plan, PortChoice, Readiness, StartOutcome, Status,
+    Up, Watch,
 };
-use klog::config::{self, ConfigError};
-use klog::tools::admin::topic_config::lower_defaults;
+use klog::internal::cluster::{self, Change, DEFAULT_NAME, Description, ShutdownSignals, numbered};
+use klog::internal::config::{self, ConfigError};
+use klog::internal::tools::admin::topic_config::lower_defaults;
 use serde::Serialize;
 use serde_json::json;
 

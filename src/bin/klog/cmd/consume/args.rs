@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use klog::records::escape::unescape;
+use klog::internal::records::escape::unescape;
 
 use super::bad_records::OnError;
 use crate::args::{self, Partitions};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klog::client::{ErrorCode, GroupKind, Topics};
-use klog::tools::admin::groups::GroupState;
-use klog::tools::offsets::{self, Watermarks};
+use klog::internal::tools::admin::groups::GroupState;
+use klog::internal::tools::offsets::{self, Watermarks};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::error::Failure;

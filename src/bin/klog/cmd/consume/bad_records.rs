@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use klog::records::record::RecordView;
+use klog::internal::records::record::RecordView;
 
 use crate::error::Failure;
 use crate::output::Output;

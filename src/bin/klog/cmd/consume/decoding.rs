@@ -3,12 +3,14 @@
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
-use klog::records::jsonl::Embed;
-use klog::records::record::{HeaderView, RecordView};
-use klog::registry::RegistryClient;
-use klog::registry::serdes::{Decoding, Deserializer, FileSelector, RecordPart, SerdeError};
-use klog::schema::{AnomalyKind, SchemaType};
-use klog::tools::copy::redrive::binary_number;
+use klog::internal::records::jsonl::Embed;
+use klog::internal::records::record::{HeaderView, RecordView};
+use klog::internal::registry::RegistryClient;
+use klog::internal::registry::serdes::{
+    Decoding, Deserializer, FileSelector, RecordPart, SerdeError,
+};
+use klog::internal::schema::{AnomalyKind, SchemaType};
+use klog::internal::tools::copy::redrive::binary_number;
 
 use super::args::{ConsumeArgs, OutputType, ValueType};
 use super::bad_records::{OnError, Problem, ProblemKind};

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use klog::client::Fetched;
-use klog::tools::offsets;
+use klog::internal::tools::offsets;
 use klog::types::TopicPartition;
 
 use super::merge::{Item, Merge, WaitPolicy};

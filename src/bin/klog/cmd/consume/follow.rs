@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use klog::client::{ClientError, Cluster, OffsetSpec, Position};
-use klog::tools::offsets::BEST_EFFORT_TIMEOUT;
-use klog::types::{BrokerId, CollectMap as _, Offset, TopicPartition};
+use klog::internal::tools::offsets::BEST_EFFORT_TIMEOUT;
+use klog::internal::types::CollectMap as _;
+use klog::types::{BrokerId, Offset, TopicPartition};
 
 use super::plan::Plan;
 use super::reader::Reader;

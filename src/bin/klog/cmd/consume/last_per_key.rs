@@ -12,9 +12,9 @@ use std::ops::ControlFlow;
 use std::time::Instant;
 
 use klog::client::{ClientError, ConsumerRecord, Fetched, Position};
-use klog::records::offset_expr::OffsetExpr;
-use klog::tools::offsets;
-use klog::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::offsets;
+use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
 use klog::types::{Offset, TopicPartition};
 
 use super::key_offsets::KeyOffsets;

@@ -5,14 +5,14 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use klog::client::ClientError;
-use klog::records::filter::RecordFilter;
-use klog::records::jq::JqFilter;
-use klog::records::jsonl::Embed;
-use klog::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
-use klog::records::output::OutputFormat;
-use klog::records::terminal::Rendering;
-use klog::records::time::now_ms;
-use klog::tools::read::time_range::TimeFilter;
+use klog::internal::records::filter::RecordFilter;
+use klog::internal::records::jq::JqFilter;
+use klog::internal::records::jsonl::Embed;
+use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
+use klog::internal::records::output::OutputFormat;
+use klog::internal::records::terminal::Rendering;
+use klog::internal::records::time::now_ms;
+use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};

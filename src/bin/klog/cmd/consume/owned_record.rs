@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use klog::client::{ConsumerRecord, Fetched};
-use klog::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
-use klog::tools::read::backward_search::Match;
+use klog::internal::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
+use klog::internal::tools::read::backward_search::Match;
 use klog::types::{Offset, TopicPartition};
 
 /// The length of a null field. Kafka's lengths are 31-bit numbers.

@@ -2,8 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch, StoredBatch};
-use klog::records::record::{HeaderView, RecordView};
+use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch};
+use klog::internal::client::StoredBatch;
+use klog::internal::records::record::{HeaderView, RecordView};
 use klog::types::Offset;
 
 use super::printer::Printer;

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use klog::os::sys;
+use klog::internal::os::sys;
 use nix::libc::{STDIN_FILENO, STDOUT_FILENO};
 use rustix::process::Pid;
 

@@ -12,10 +12,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klog::client::{ClientError, Cluster, Fetched, Isolation, Position};
-use klog::records::offset_expr::OffsetExpr;
-use klog::tools::offsets::{self, Watermarks};
-use klog::tools::read::time_range;
-use klog::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition, WallMs};
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::offsets::{self, Watermarks};
+use klog::internal::tools::read::time_range;
+use klog::internal::types::CollectMap as _;
+use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::backlog::Backlog;
 use super::options::Options;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use klog::client::{ClientError, Event, Fetched, GroupProtocol};
-use klog::tools::offsets::{self, NO_LEADER_TIMEOUT};
+use klog::internal::tools::offsets::{self, NO_LEADER_TIMEOUT};
 use klog::types::{TopicName, TopicPartition};
 
 use super::group;

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use klog::client::{ConsumerRecord, Fetched, GROUPS_TOPIC, TRANSACTIONS_TOPIC};
-use klog::records::csv_output::CsvWriter;
-use klog::records::internal::DecodedRecord;
-use klog::records::jq::JqFilter;
-use klog::records::jsonl::{self, Embed};
-use klog::records::offset_expr::OffsetExpr;
-use klog::records::record::{HeaderView, RecordView};
-use klog::records::terminal::Rendering;
-use klog::tools::read::time_range::TimeFilter;
+use klog::client::{ConsumerRecord, Fetched};
+use klog::internal::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use klog::internal::records::csv_output::CsvWriter;
+use klog::internal::records::internal::DecodedRecord;
+use klog::internal::records::jq::JqFilter;
+use klog::internal::records::jsonl::{self, Embed};
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::records::record::{HeaderView, RecordView};
+use klog::internal::records::terminal::Rendering;
+use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
 use super::bad_records::{OnError, Problem, ProblemKind, jq_failure};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::Consumer;
-use klog::records::offset_expr::OffsetExpr;
+use klog::internal::records::offset_expr::OffsetExpr;
 use klog::types::{TopicName, TopicPartition};
 
 use super::args::ConsumeArgs;

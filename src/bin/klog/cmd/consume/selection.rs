@@ -1,9 +1,10 @@
 //! Resolves the flags to the topics and partitions to consume, and to the position to start at.
 
-use klog::client::{OffsetReset, Topics, try_concurrently};
-use klog::records::offset_expr::{OffsetExpr, OffsetRange};
-use klog::records::time::now_ms;
-use klog::tools::offsets;
+use klog::client::{OffsetReset, Topics};
+use klog::internal::client::try_concurrently;
+use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange};
+use klog::internal::records::time::now_ms;
+use klog::internal::tools::offsets;
 use klog::types::{TopicName, TopicPartition};
 
 use super::options::Options;

@@ -30,8 +30,9 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use klog::os::{is_unsupported, sync_dir, sys};
-use klog::types::{CollectMap as _, Offset, TopicPartition};
+use klog::internal::os::{is_unsupported, sync_dir, sys};
+use klog::internal::types::CollectMap as _;
+use klog::types::{Offset, TopicPartition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 

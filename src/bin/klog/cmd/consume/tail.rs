@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use klog::client::{Cluster, Fetched, Isolation};
-use klog::tools::offsets::Watermarks;
-use klog::tools::read::backward_search::Tail;
-use klog::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
-use klog::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use klog::internal::tools::offsets::Watermarks;
+use klog::internal::tools::read::backward_search::Tail;
+use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use klog::internal::types::CollectMap as _;
+use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::options::Options;
 use super::owned_record::OwnedRecord;

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use klog::client::Isolation;
-use klog::tools::offsets::Watermarks;
+use klog::internal::tools::offsets::Watermarks;
 use klog::types::{Offset, TopicPartition};
 
 use super::timeouts::POLL_TIMEOUT;

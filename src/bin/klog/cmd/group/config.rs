@@ -72,7 +72,7 @@ pub fn command() -> Subcommand {
             "Hide aborted records from a share group",
         )])
         .acls(&[(Resource::Group, "alter-configs")])
-        .complete_configs(klog::config::Scope::Group)
+        .complete_configs(klog::internal::config::Scope::Group)
         .subcommands([get_command(), set_command(), unset_command()])
 }
 

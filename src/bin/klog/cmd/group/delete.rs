@@ -1,7 +1,8 @@
 //! `klog group delete`.
 
-use klog::client::{ClientError, ErrorCode, concurrently, try_concurrently};
-use klog::tools::admin::groups::{DEAD, fetch_offsets};
+use klog::client::{ClientError, ErrorCode};
+use klog::internal::client::{concurrently, try_concurrently};
+use klog::internal::tools::admin::groups::{DEAD, fetch_offsets};
 use serde::Serialize;
 
 use super::{GroupSelector, unknown};

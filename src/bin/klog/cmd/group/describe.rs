@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use klog::client::{GroupKind, GroupMember, Topics};
-use klog::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
-use klog::tools::admin::lag::LagSnapshot;
+use klog::internal::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
+use klog::internal::tools::admin::lag::LagSnapshot;
 
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! `klog group export`: prints committed offsets as the CSV that `klog group reset --to file:` and
 //! Kafka's tool read.
 
-use klog::tools::admin::groups::fetch_offsets;
+use klog::internal::tools::admin::groups::fetch_offsets;
 use serde::Serialize;
 
 use crate::command::{Resource, Subcommand};

@@ -2,7 +2,7 @@
 //! exist.
 
 use klog::client::{ClientError, ErrorCode, GroupInfo, GroupKind, GroupMember};
-use klog::tools::admin::groups::GroupState;
+use klog::internal::tools::admin::groups::GroupState;
 use klog::types::{TopicName, TopicPartition};
 use serde::Serialize;
 

@@ -1,7 +1,7 @@
 //! `klog group kick`: removes members from a group.
 
 use klog::client::{Admin, GroupKind, GroupMember};
-use klog::tools::admin::groups::DEAD;
+use klog::internal::tools::admin::groups::DEAD;
 use serde::Serialize;
 
 use super::unknown;

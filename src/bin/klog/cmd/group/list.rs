@@ -1,8 +1,8 @@
 //! `klog group list`.
 
 use klog::client::{GroupInfo, GroupKind};
-use klog::tools::admin::groups::fetch_lags;
-use klog::tools::admin::lag::TotalLag;
+use klog::internal::tools::admin::groups::fetch_lags;
+use klog::internal::tools::admin::lag::TotalLag;
 use serde::Serialize;
 
 use super::{GroupSelector, explain_marker_lag};

@@ -13,9 +13,9 @@ mod wait;
 use std::io::{self, IsTerminal as _};
 
 use klog::client::ErrorCode;
-use klog::tools::admin::groups::{self, GroupState};
-use klog::tools::admin::lag::LagSnapshot;
-use klog::tools::admin::marker_lag;
+use klog::internal::tools::admin::groups::{self, GroupState};
+use klog::internal::tools::admin::lag::LagSnapshot;
+use klog::internal::tools::admin::marker_lag;
 use klog::types::TopicPartition;
 use regex::Regex;
 use serde::Serialize;

@@ -1,9 +1,9 @@
 //! `klog group reset`.
 
 use anyhow::Context as _;
-use klog::records::offsets_csv;
-use klog::records::time::now_ms;
-use klog::tools::admin::reset::{ResetPlan, ResetTarget, TopicSelection};
+use klog::internal::records::offsets_csv;
+use klog::internal::records::time::now_ms;
+use klog::internal::tools::admin::reset::{ResetPlan, ResetTarget, TopicSelection};
 use klog::types::{Offset, TopicPartition};
 use serde::Serialize;
 
@@ -150,7 +150,7 @@ fn parse_target(text: &str, group: &str) -> anyhow::Result<ResetTarget> {
     let Some(path) = text.strip_prefix("file:") else {
         return Ok(ResetTarget::parse(text, now_ms())?);
     };
-    let csv = klog::config::text::read(path).with_context(|| path.to_owned())?;
+    let csv = klog::internal::config::text::read(path).with_context(|| path.to_owned())?;
     Ok(ResetTarget::File {
         name: path.to_owned(),
         offsets: offsets_csv::parse(&csv, group).map_err(|error| error.context(path))?,

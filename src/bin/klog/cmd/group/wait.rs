@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 
 use klog::client::{Client, ClientError};
-use klog::cluster::PositionCheck;
-use klog::tools::admin::groups::GroupState;
-use klog::tools::admin::wait::{GroupWait, Shortfall, matched_topics, missing_members, poll};
+use klog::internal::cluster::PositionCheck;
+use klog::internal::tools::admin::groups::GroupState;
+use klog::internal::tools::admin::wait::{
+    GroupWait, Shortfall, matched_topics, missing_members, poll,
+};
 use klog::types::{TopicName, TopicPartition};
 use serde::Serialize;
 

@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::path::PathBuf;
 
-use klog::records::escape::unescape;
-use klog::records::input::{DateOrder, DecimalMark};
-use klog::records::time::{invalid_time_message, now_ms, parse_time};
+use klog::internal::records::escape::unescape;
+use klog::internal::records::input::{DateOrder, DecimalMark};
+use klog::internal::records::time::{invalid_time_message, now_ms, parse_time};
 use klog::types::WallMs;
 
 use crate::args::{self, InvalidValue};

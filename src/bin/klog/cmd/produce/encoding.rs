@@ -2,9 +2,11 @@
 
 use anyhow::Context as _;
 use klog::client::{Header, NewRecord};
-use klog::records::input::Framing;
-use klog::registry::serdes::{FileSelector, Primitive, RecordPart, SerdeError, Serializer};
-use klog::schema::{Scalars, Schema};
+use klog::internal::records::input::Framing;
+use klog::internal::registry::serdes::{
+    FileSelector, Primitive, RecordPart, SerdeError, Serializer,
+};
+use klog::internal::schema::{Scalars, Schema};
 
 use super::options::Options;
 use crate::context::Context;

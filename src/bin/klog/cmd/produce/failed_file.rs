@@ -8,7 +8,7 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-use klog::records::input::Framing;
+use klog::internal::records::input::Framing;
 use nix::libc::PIPE_BUF;
 
 use super::options::Input;
@@ -171,7 +171,7 @@ fn resolve_links(path: &Path) -> Option<PathBuf> {
     let is_descriptor = |hop: &PathBuf| {
         hop.parent()
             .and_then(|dir| dir.canonicalize().ok())
-            .is_some_and(|dir| klog::os::sys::is_per_process(&dir))
+            .is_some_and(|dir| klog::internal::os::sys::is_per_process(&dir))
     };
     if hops.iter().any(is_descriptor) {
         return None;

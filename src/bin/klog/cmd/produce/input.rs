@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use anyhow::Context as _;
-use klog::records::input::{Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser};
+use klog::internal::records::input::{
+    Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser,
+};
 
 use super::failed_file::{InputProgress, without_leading_line_breaks};
 use super::options::{Input, Options};

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use klog::client::{AlterConfig, AlterOp, ConfigResource, NewRecord, TopicWriter};
-use klog::tools::admin::expiry::ExpiryCheck;
-use klog::tools::admin::retention::RETENTION_MS;
-use klog::tools::admin::topic_config::policy_of;
-use klog::tools::{ToolError, ToolErrorKind};
+use klog::internal::tools::admin::expiry::ExpiryCheck;
+use klog::internal::tools::admin::retention::RETENTION_MS;
+use klog::internal::tools::admin::topic_config::policy_of;
+use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::options::{OnExpired, Options};

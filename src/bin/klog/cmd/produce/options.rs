@@ -6,8 +6,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use klog::client::ClientError;
-use klog::records::input::{CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat};
-use klog::records::output::OutputFormat;
+use klog::internal::records::input::{
+    CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat,
+};
+use klog::internal::records::output::OutputFormat;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::command::{CreateSpec, HeaderArg, InputType, ProduceArgs};

@@ -8,10 +8,10 @@ use klog::client::{
     Acks, ClientError, DeliveryReport, ErrorCode, Header, NewRecord, Producer, PushError,
     RetryStatus, TopicWriter,
 };
-use klog::records::input::TableSchema;
-use klog::records::output::OutputFormat;
-use klog::records::record::InputRecord;
-use klog::schema::Schema;
+use klog::internal::records::input::TableSchema;
+use klog::internal::records::output::OutputFormat;
+use klog::internal::records::record::InputRecord;
+use klog::internal::schema::Schema;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::encoding::RecordEncoder;

@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context as _;
 use klog::client::{DeliveryReport, ErrorCode, NewRecord};
-use klog::records::jsonl;
-use klog::records::output::OutputFormat;
-use klog::records::record::{BatchMetadata, InputRecord, LogOffsets, RecordView};
-use klog::records::time::now_ms;
+use klog::internal::records::jsonl;
+use klog::internal::records::output::OutputFormat;
+use klog::internal::records::record::{BatchMetadata, InputRecord, LogOffsets, RecordView};
+use klog::internal::records::time::now_ms;
 use klog::types::{PartitionIndex, TopicPartition, WallMs};
 use serde_json::Value;
 

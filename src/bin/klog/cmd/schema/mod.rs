@@ -5,13 +5,13 @@ pub mod serve;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
-use klog::registry::serdes::{SchemaFile, ensure_registered};
-use klog::registry::{
+use klog::internal::registry::serdes::{SchemaFile, ensure_registered};
+use klog::internal::registry::{
     COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion,
     Version, compatibility_level, relative_to,
 };
-use klog::schema::SchemaType;
-use klog::types::visible;
+use klog::internal::schema::SchemaType;
+use klog::internal::types::visible;
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs};
@@ -363,7 +363,7 @@ fn compatibility_command() -> Subcommand {
             "The levels are NONE, BACKWARD, FORWARD, FULL, BACKWARD_TRANSITIVE, \
              FORWARD_TRANSITIVE and FULL_TRANSITIVE.",
         )
-        .complete("level", Names::Fixed(&klog::registry::COMPATIBILITY_LEVELS))
+        .complete("level", Names::Fixed(&klog::internal::registry::COMPATIBILITY_LEVELS))
         .examples(&[
             ("klog schema compatibility orders-value FULL", "Set the level of a subject"),
             (

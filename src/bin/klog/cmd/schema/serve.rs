@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use klog::broker::ServerConfig;
 use klog::client::Password;
-use klog::os::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener};
-use klog::registry::{
+use klog::internal::os::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener};
+use klog::internal::registry::{
     Authorization, RegistryServer, RegistryServerConfig, RegistryStartError, ServerTls,
     compatibility_level,
 };
-use klog::tools::admin::listeners::parse_listen_address;
+use klog::internal::tools::admin::listeners::parse_listen_address;
 use klog::types::TopicName;
 use serde::Serialize;
 use tokio::runtime::Builder;
@@ -115,7 +115,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     config.authorization = authorization(args.authorize, args.no_authorize || args.no_auth);
     config.read_only = args.read_only;
     config.compatibility = args.compatibility;
-    config.id_file = klog::cluster::schema_id_file();
+    config.id_file = klog::internal::cluster::schema_id_file();
     config.tls = https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
     check_authorize(&config, "")?;
     config.client.security.check_files()?;
@@ -136,7 +136,7 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     tracing::subscriber::set_global_default(log.finish())?;
     let runtime = signals::runtime(&mut Builder::new_current_thread())?;
     let outcome = runtime.block_on(async {
-        let mut signals = klog::cluster::ShutdownSignals::new()?;
+        let mut signals = klog::internal::cluster::ShutdownSignals::new()?;
         let listener = listen::with_ipv6_loopback(listener, out)?;
         let server = tokio::select! {
             loaded = RegistryServer::load(config) => loaded.map_err(|error| start_error(error, ""))?,

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::Range;
 
 use crossterm::event::KeyCode;
-use klog::types::visible;
+use klog::internal::types::visible;
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Style;

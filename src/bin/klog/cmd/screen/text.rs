@@ -1,6 +1,6 @@
 //! Fits text into terminal cells. Whatever is left out is marked.
 
-use klog::types::visible;
+use klog::internal::types::visible;
 use ratatui::buffer::CellWidth as _;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};

@@ -4,11 +4,12 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use klog::broker::ServerConfig;
-use klog::config::{Settings, items_of};
-use klog::tools::admin::listeners::{
+use klog::internal::config::{Settings, items_of};
+use klog::internal::tools::admin::listeners::{
     parse_advertised_address, parse_listen_address, wildcard_host,
 };
-use klog::types::{HostPort, join_host_port, split_host_port};
+use klog::internal::types::{join_host_port, split_host_port};
+use klog::types::HostPort;
 
 use super::flags::{CLIENT_PORT, ClusterFlags};
 use crate::containers::image::ignored::Ignored;
@@ -78,7 +79,7 @@ pub fn apply_legacy(
         let host = host
             .or(config.settings.get("host.name"))
             .cloned()
-            .unwrap_or_else(klog::os::sys::host_name);
+            .unwrap_or_else(klog::internal::os::sys::host_name);
         let address = parse_advertised_address(&format!(
             "{}:{}",
             host.trim(),

@@ -7,8 +7,8 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klog::config::properties;
-use klog::config::{self, is_text, text, yaml};
+use klog::internal::config::properties;
+use klog::internal::config::{self, is_text, text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 
 use super::flags::FLAGS;

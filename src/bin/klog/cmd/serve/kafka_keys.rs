@@ -1,14 +1,14 @@
 //! Maps Kafka's configs for the node id, the data directory and the voters to the equivalent flags
 //! of `klog serve`.
 
-use klog::config::Settings;
+use klog::internal::config::Settings;
 
 use crate::args::items;
 
 /// Returns the flag for `key`, with its value or the reason why klog does not support the value.
 ///
 /// Returns `None` for other keys, and for an old key whose newer name is in `configs`. Listeners
-/// are handled in `toolkit::listeners`, because their meaning depends on other keys.
+/// are handled in `tools::admin::listeners`, because their meaning depends on other keys.
 pub fn flag_of(
     key: &str,
     value: &str,

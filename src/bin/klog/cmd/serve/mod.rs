@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
-use klog::cluster::ShutdownSignals;
-use klog::types::{BrokerId, CollectMap as _};
+use klog::internal::cluster::ShutdownSignals;
+use klog::internal::types::CollectMap as _;
+use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
 use tokio::runtime::Builder;
@@ -179,14 +180,14 @@ fn prepare_listeners(
 /// Sets the limits and signal handlers of the process. Returns the number of worker threads.
 fn prepare_process() -> anyhow::Result<usize> {
     // Each connection and segment needs a descriptor, and the usual soft limit is low.
-    klog::os::sys::raise_descriptor_limit();
+    klog::internal::os::sys::raise_descriptor_limit();
     // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the
     // process.
     signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())
         .context("cannot install the SIGXFSZ handler")?;
-    let workers_count = klog::broker::prepare_workers();
-    klog::cluster::admit_launcher();
-    klog::cluster::follow_owner();
+    let workers_count = klog::internal::broker::prepare_workers();
+    klog::internal::cluster::admit_launcher();
+    klog::internal::cluster::follow_owner();
     crate::process::threads::check(workers_count + EXTRA_THREADS_MIN)?;
     Ok(workers_count)
 }

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use klog::broker::peer::Secret;
 use klog::broker::{ClusterConfig, FirstUser, ListenerConfig, ServerConfig};
 use klog::client::Password;
-use klog::config;
-use klog::tools::admin::listeners::{
+use klog::internal::broker::peer::Secret;
+use klog::internal::config;
+use klog::internal::tools::admin::listeners::{
     Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
     parse_listen_address, parse_voters, with_default_host,
 };
-use klog::types::{BrokerId, HostPort, is_loopback, join_host_port};
+use klog::internal::types::{is_loopback, join_host_port};
+use klog::types::{BrokerId, HostPort};
 
 use super::args::ServeArgs;
 use super::flags::{CLIENT_PORT, ClusterFlags, FLAGS};
@@ -53,7 +54,7 @@ pub fn load(
         })?;
     }
 
-    config.settings.extend(klog::cluster::sensitive_node_configs());
+    config.settings.extend(klog::internal::cluster::sensitive_node_configs());
     apply_arguments(args, &mut config, &mut flags).map_err(Failure::usage)?;
     flags.secret =
         std::env::var(SECRET_VARIABLE).ok().filter(|secret| !secret.is_empty()).or(flags.secret);
@@ -330,7 +331,7 @@ fn set_config(
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
-    use klog::tools::admin::listeners::wildcard_host;
+    use klog::internal::tools::admin::listeners::wildcard_host;
 
     use super::*;
 

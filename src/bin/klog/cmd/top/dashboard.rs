@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
-use klog::cluster::{NodeStatus, Partitions, Role};
-use klog::console::sampler::{GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample};
-use klog::tools::admin::lag::TotalLag;
-use klog::types::{BrokerId, Offset, OrderBy as _, TopicPartition};
+use klog::cluster::Partitions;
+use klog::internal::cluster::{NodeStatus, Role};
+use klog::internal::console::sampler::{
+    GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample,
+};
+use klog::internal::tools::admin::lag::TotalLag;
+use klog::internal::types::OrderBy as _;
+use klog::types::{BrokerId, Offset, TopicPartition};
 use serde::Serialize;
 use serde_json::{Value, json};
 

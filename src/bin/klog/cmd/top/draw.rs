@@ -1,7 +1,7 @@
 //! Draws the live view of `klog top`.
 
-use klog::tools::admin::lag::TotalLag;
-use klog::types::visible;
+use klog::internal::tools::admin::lag::TotalLag;
+use klog::internal::types::visible;
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Style;

@@ -103,7 +103,7 @@ pub async fn run(home: Home, action: NodeAction, id: BrokerId, out: Output) -> S
 async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Failure> {
     let program = current_exe().map_err(|error| error::classify(&error))?;
     if matches!(action, NodeAction::Heal) {
-        klog::cluster::heal(home, &[]).await?;
+        klog::internal::cluster::heal(home, &[]).await?;
         return Ok(());
     }
 

@@ -9,11 +9,14 @@ use klog::client::{
     Admin, AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource,
     ConfigSource, NewTopic, TopicInfo, Topics,
 };
-use klog::cluster::{Topic, declared_topics};
-use klog::config::Scope as ConfigScope;
-use klog::tools::admin::reassignment::{self, ReplicaChange};
-use klog::tools::admin::topic_config::{may_retain_less, policy_of, retains_less, values_equal};
-use klog::tools::admin::{retention, state_topics};
+use klog::cluster::Topic;
+use klog::internal::cluster::declared_topics;
+use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::reassignment::{self, ReplicaChange};
+use klog::internal::tools::admin::topic_config::{
+    may_retain_less, policy_of, retains_less, values_equal,
+};
+use klog::internal::tools::admin::{retention, state_topics};
 use klog::types::{BrokerId, TopicName, TopicNameError};
 use serde::Serialize;
 
@@ -268,8 +271,8 @@ fn read(path: &str) -> anyhow::Result<Declared> {
     let text = match path {
         "-" => std::io::stdin()
             .read_to_end(&mut bytes)
-            .and_then(|_| klog::config::text::decode(&bytes)),
-        path => klog::config::text::read(path),
+            .and_then(|_| klog::internal::config::text::decode(&bytes)),
+        path => klog::internal::config::text::read(path),
     }
     .with_context(|| path.to_owned())?;
     Ok(by_name(

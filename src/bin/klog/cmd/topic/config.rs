@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use klog::client::{AlterConfig, AlterOp, ClientError, ConfigEntry, ConfigResource, ConfigSource};
-use klog::config::Scope as ConfigScope;
-use klog::tools::admin::retention::LossCheck;
-use klog::tools::admin::state_topics;
-use klog::tools::admin::topic_config::{
+use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::retention::LossCheck;
+use klog::internal::tools::admin::state_topics;
+use klog::internal::tools::admin::topic_config::{
     affects_retention, effective, effective_after, value_after, values_equal,
 };
 use klog::types::TopicName;

@@ -3,15 +3,15 @@
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, ErrorCode, NewTopic, Partitioner, TopicInfo};
-use klog::config::Scope as ConfigScope;
-use klog::tools::admin::retention::LossCheck;
-use klog::tools::admin::topic_config::{effective, overrides};
-use klog::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
-use klog::tools::copy::{
+use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::retention::LossCheck;
+use klog::internal::tools::admin::topic_config::{effective, overrides};
+use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
+use klog::internal::tools::copy::{
     CLIENT_PROPERTIES, Copier, CopyOutcome, check_schema_conflicts, require_acks, target,
     target_deleted,
 };
-use klog::tools::{ToolError, ToolErrorKind, offsets};
+use klog::internal::tools::{ToolError, ToolErrorKind, offsets};
 use klog::types::TopicName;
 use serde_json::json;
 

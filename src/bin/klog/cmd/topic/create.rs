@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{CreatedTopic, ErrorCode, NewTopic, concurrently};
-use klog::config::Scope as ConfigScope;
+use klog::client::{CreatedTopic, ErrorCode, NewTopic};
+use klog::internal::client::concurrently;
+use klog::internal::config::Scope as ConfigScope;
 use klog::types::TopicName;
 use serde::Serialize;
 

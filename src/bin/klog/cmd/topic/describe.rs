@@ -6,8 +6,9 @@ use klog::client::{
     ClientError, ConfigEntry, ConfigResource, ConfigSource, Isolation, ListedOffset, OffsetSpec,
     PartitionInfo, TopicInfo,
 };
-use klog::tools::admin::groups::{self, TopicReader};
-use klog::types::{BrokerId, CollectMap as _, TopicPartition};
+use klog::internal::tools::admin::groups::{self, TopicReader};
+use klog::internal::types::CollectMap as _;
+use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 
 use super::reassignments::Reassignments;

@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use klog::records::filter::{Predicate, RecordFilter};
-use klog::records::jq::{JqFilter, JqResult};
-use klog::records::jsonl::Embed;
-use klog::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
-use klog::records::record::RecordView;
-use klog::records::time::now_ms;
-use klog::tools::read::time_range::TimeFilter;
-use klog::tools::{ToolError, ToolErrorKind};
+use klog::internal::records::filter::{Predicate, RecordFilter};
+use klog::internal::records::jq::{JqFilter, JqResult};
+use klog::internal::records::jsonl::Embed;
+use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
+use klog::internal::records::record::RecordView;
+use klog::internal::records::time::now_ms;
+use klog::internal::tools::read::time_range::TimeFilter;
+use klog::internal::tools::{ToolError, ToolErrorKind};
 use serde_json::json;
 use siphasher::sip::SipHasher;
 

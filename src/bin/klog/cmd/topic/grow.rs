@@ -1,6 +1,6 @@
 //! `klog topic grow`.
 
-use klog::tools::admin::{retention, state_topics};
+use klog::internal::tools::admin::{retention, state_topics};
 use klog::types::TopicName;
 use serde::Serialize;
 

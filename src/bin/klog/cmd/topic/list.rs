@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{Isolation, OffsetSpec, TopicInfo};
-use klog::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
+use klog::internal::types::CollectMap as _;
+use klog::types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
 
 use super::reassignments::Reassignments;

@@ -2,8 +2,9 @@
 //! cluster.
 
 use klog::client::ClientError;
-use klog::cluster::{ClusterError, LogAction, MaintainedReplica, maintain_logs};
-use klog::tools::admin::topic_config::policy_of;
+use klog::cluster::ClusterError;
+use klog::internal::cluster::{LogAction, MaintainedReplica, maintain_logs};
+use klog::internal::tools::admin::topic_config::policy_of;
 use klog::types::TopicName;
 use serde::Serialize;
 

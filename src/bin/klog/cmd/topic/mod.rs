@@ -21,9 +21,9 @@ pub mod wait;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use klog::records::offset_expr::{OffsetExpr, parse_offset};
-use klog::records::time::now_ms;
-use klog::tools::admin::state_topics;
+use klog::internal::records::offset_expr::{OffsetExpr, parse_offset};
+use klog::internal::records::time::now_ms;
+use klog::internal::tools::admin::state_topics;
 use klog::types::TopicName;
 
 pub use self::reassignments::Reassignments;
@@ -46,7 +46,7 @@ pub fn command() -> Subcommand {
             ("klog topic list", "List topics with record counts and sizes"),
         ])
         .scope(Scope::Brokers)
-        .complete("config", Names::Configs(klog::config::Scope::Topic))
+        .complete("config", Names::Configs(klog::internal::config::Scope::Topic))
         .subcommands([
             create::command(),
             list::command(),

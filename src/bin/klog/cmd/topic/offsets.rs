@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec, concurrently};
-use klog::records::offset_expr::OffsetExpr;
-use klog::records::time::format_time;
-use klog::tools::offsets::{self, Watermarks};
-use klog::types::{CollectMap as _, LeaderEpoch, TopicPartition};
+use klog::client::{ClientError, Isolation, ListedOffset, OffsetSpec};
+use klog::internal::client::concurrently;
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::records::time::format_time;
+use klog::internal::tools::offsets::{self, Watermarks};
+use klog::internal::types::CollectMap as _;
+use klog::types::{LeaderEpoch, TopicPartition};
 use serde::{Serialize, Serializer};
 
 use crate::args::{self, Partitions};

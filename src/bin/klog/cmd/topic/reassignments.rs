@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klog::client::{PartitionInfo, Reassignment, TopicInfo};
-use klog::types::{CollectMap as _, TopicPartition};
+use klog::internal::types::CollectMap as _;
+use klog::types::TopicPartition;
 
 use crate::session::Session;
 

@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use klog::client::{Acks, ClientError};
-use klog::records::text::list_of;
-use klog::tools::copy::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
-use klog::tools::log_end;
+use klog::internal::records::text::list_of;
+use klog::internal::tools::copy::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
+use klog::internal::tools::log_end;
 use klog::types::TopicName;
 use serde::Serialize;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, Cluster, PartitionInfo, Reassignment, TopicInfo, Topics};
-use klog::tools::admin::reassignment::{self, ReplicaChange};
+use klog::internal::tools::admin::reassignment::{self, ReplicaChange};
 use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use klog::client::ClientError;
-use klog::records::offset_expr::OffsetExpr;
-use klog::records::time::now_ms;
-use klog::tools::admin::state_topics;
-use klog::tools::admin::topic_config::policy_of;
-use klog::tools::offsets::Watermarks;
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::records::time::now_ms;
+use klog::internal::tools::admin::state_topics;
+use klog::internal::tools::admin::topic_config::policy_of;
+use klog::internal::tools::offsets::Watermarks;
 use klog::types::{Offset, TopicName, TopicPartition};
 use serde::Serialize;
 

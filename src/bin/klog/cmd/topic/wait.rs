@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use klog::client::{ClientError, Isolation};
-use klog::cluster::LAUNCHER_CLIENT_ID;
-use klog::tools::admin::wait::{Shortfall, TopicWait};
+use klog::internal::cluster::LAUNCHER_CLIENT_ID;
+use klog::internal::tools::admin::wait::{Shortfall, TopicWait};
 use klog::types::TopicName;
 use serde::Serialize;
 

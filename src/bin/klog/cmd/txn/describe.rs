@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klog::client::{TransactionFilter, TransactionInfo};
-use klog::records::time::now_ms;
+use klog::internal::records::time::now_ms;
 use serde::Serialize;
 
 use super::list::{find, id_patterns};

@@ -8,7 +8,7 @@ use klog::client::{
     ActiveProducer, ClientError, ErrorCode, PatternType, ResourceKind, TransactionFilter,
     TransactionInfo,
 };
-use klog::records::time::now_ms;
+use klog::internal::records::time::now_ms;
 use klog::types::{ProducerId, TopicPartition};
 
 use super::producers::{ProducerRow, finish, select_partitions};

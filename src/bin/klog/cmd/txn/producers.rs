@@ -1,7 +1,7 @@
 //! `klog txn producers`: shows the producer state of partitions.
 
 use klog::client::ActiveProducer;
-use klog::records::time::format_time;
+use klog::internal::records::time::format_time;
 use klog::types::TopicPartition;
 use serde::Serialize;
 

@@ -4,7 +4,7 @@ mod password;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Mechanism, ScramCredential};
-use klog::tools::admin::users;
+use klog::internal::tools::admin::users;
 use serde::Serialize;
 
 pub use self::password::new_password;

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
-use klog::types::text::trim_boms;
+use klog::internal::types::text::trim_boms;
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use nix::sys::termios::{
     LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr,
@@ -121,7 +121,10 @@ impl EchoGuard {
     /// Waits for a line, or fails if a signal arrives first. The signal is delivered when the guard
     /// is dropped.
     fn wait_for_line(&self) -> io::Result<()> {
-        klog::os::sys::wait_readable_unless(io::stdin().as_fd(), &EchoGuard::blocked_signals())
+        klog::internal::os::sys::wait_readable_unless(
+            io::stdin().as_fd(),
+            &EchoGuard::blocked_signals(),
+        )
     }
 
     fn interrupt_key(saved: &Termios) -> u8 {

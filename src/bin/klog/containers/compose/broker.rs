@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use klog::client::LoginMechanism;
-use klog::config::{self, Key, Settings, items_of};
+use klog::internal::config::{self, Key, Settings, items_of};
 use klog::types::BrokerId;
 
 use super::listeners::{Listener, client_listeners};
@@ -79,7 +79,7 @@ impl Broker {
     /// Whether the file secures the traffic between brokers.
     pub fn has_inter_broker_security(&self) -> bool {
         let by_name = items_of(&self.settings, "inter.broker.listener.name")
-            .map(|name| klog::broker::protocol_of(&self.settings, name));
+            .map(|name| klog::internal::broker::protocol_of(&self.settings, name));
         by_name
             .chain(items_of(&self.settings, "security.inter.broker.protocol"))
             .any(|protocol| !protocol.eq_ignore_ascii_case("PLAINTEXT"))

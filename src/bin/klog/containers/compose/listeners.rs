@@ -1,8 +1,8 @@
 //! Works out which of a broker's listeners the host uses, and on which ports.
 
-use klog::broker::protocol_of;
-use klog::config::{Settings, items_of};
-use klog::types::is_loopback;
+use klog::internal::broker::protocol_of;
+use klog::internal::config::{Settings, items_of};
+use klog::internal::types::is_loopback;
 
 use super::service::{PublishedPort, Service};
 

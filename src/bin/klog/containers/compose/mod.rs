@@ -27,7 +27,8 @@ mod yaml;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use klog::cluster::{self, ComposeProject, Description, Environment, OptionChange};
+use klog::cluster::{self, Environment};
+use klog::internal::cluster::{ComposeProject, Description, OptionChange};
 
 use crate::error::Failure;
 use crate::output::Output;

@@ -1,10 +1,10 @@
 //! Turns the brokers of a project into the nodes of one cluster.
 
-use klog::cluster::{
-    ComposeProject, DescribedNode, Description, NODES_MAX, PortChoice, PublishedListener,
-};
-use klog::config::Settings;
-use klog::types::{BrokerId, is_loopback};
+use klog::cluster::{DescribedNode, PortChoice};
+use klog::internal::cluster::{ComposeProject, Description, NODES_MAX, PublishedListener};
+use klog::internal::config::Settings;
+use klog::internal::types::is_loopback;
+use klog::types::BrokerId;
 
 use super::broker::Broker;
 use super::listeners::{Audience, Listener, used_by_host};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use klog::config::properties;
+use klog::internal::config::properties;
 
 use super::service::Service;
 use super::yaml;

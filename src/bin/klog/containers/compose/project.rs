@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use klog::config::text;
+use klog::internal::config::text;
 
 use super::location::error_at;
 use super::service::Service;
@@ -139,9 +139,10 @@ impl Project {
             }
         }
 
-        let profiles: Vec<&str> =
-            klog::config::items(self.variables.get("COMPOSE_PROFILES").unwrap_or_default())
-                .collect();
+        let profiles: Vec<&str> = klog::internal::config::items(
+            self.variables.get("COMPOSE_PROFILES").unwrap_or_default(),
+        )
+        .collect();
         let mut services = Vec::new();
         for (name, layers) in all.iter().filter(|(_, layers)| !layers.is_empty()) {
             services.push(Service::read(name, layers, &self.documents, &profiles));

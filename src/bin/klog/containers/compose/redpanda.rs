@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use klog::config::{Settings, items};
+use klog::internal::config::{Settings, items};
 use klog::types::HostPort;
 
 use super::program_config::{is_off, is_one_of};

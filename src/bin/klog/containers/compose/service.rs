@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use klog::config::Settings;
+use klog::internal::config::Settings;
 
 use super::location::{error_at, location};
 use super::yaml::{Merge, Node, Value};

@@ -4,8 +4,9 @@
 //! A setting counts only by its whole name. Parts of names mislead: these programs also have logins
 //! and TLS for reaching the brokers.
 
-use klog::cluster::{self, ComposeProject, OptionChange, PortChoice};
-use klog::registry::compatibility_level;
+use klog::cluster::{self, PortChoice};
+use klog::internal::cluster::{ComposeProject, OptionChange};
+use klog::internal::registry::compatibility_level;
 
 use super::program_config::{ProgramConfig, Setting, is_off};
 use super::redpanda::BuiltinRegistry;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use klog::cluster::Topic;
-use klog::config::{self, Scope, Settings};
+use klog::internal::config::{self, Scope, Settings};
 use klog::types::TopicName;
 
 use super::script::{Script, UNKNOWN, program_name};

@@ -1,6 +1,7 @@
 //! The state that is collected while the services of a project are translated.
 
-use klog::cluster::{OptionChange, PortChoice};
+use klog::cluster::PortChoice;
+use klog::internal::cluster::OptionChange;
 
 use super::role::Role;
 use super::script::Script;

@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use klog::config::{Settings, text};
+use klog::internal::config::{Settings, text};
 
 use super::location::{error_at, location};
 use crate::error::Failure;

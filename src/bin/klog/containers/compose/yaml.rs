@@ -149,7 +149,7 @@ pub fn parse(text: &str, source: &Rc<Source>) -> Result<Vec<Node>, String> {
     let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let seed = NodeSeed { text, line_ends: &line_ends, line: &Cell::new(1), source };
     let explain = |error: serde_yaml::Error| {
-        klog::config::yaml::problem(text, &error)
+        klog::internal::config::yaml::problem(text, &error)
             .replace("repetition limit exceeded", "the aliases expand too often")
     };
     serde_yaml::Deserializer::from_str(text)

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use klog::broker::{ListenerConfig, ServerConfig};
-use klog::config::properties::providers::PROVIDERS;
-use klog::config::properties::{self, Property};
-use klog::config::{self, Key, Settings, start_key};
+use klog::internal::config::properties::providers::PROVIDERS;
+use klog::internal::config::properties::{self, Property};
+use klog::internal::config::{self, Key, Settings, start_key};
 
 use super::environment::{Environment, Variable};
 use super::ignored::Ignored;

@@ -6,9 +6,9 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klog::config::properties;
-use klog::config::{Settings, items, start_key, text};
-use klog::types::{CollectMap as _, OrderBy as _};
+use klog::internal::config::properties;
+use klog::internal::config::{Settings, items, start_key, text};
+use klog::internal::types::{CollectMap as _, OrderBy as _};
 
 use super::bitnami;
 use super::mounts::Mounts;
@@ -142,7 +142,7 @@ impl Environment {
     pub fn default_data(&self) -> Option<PathBuf> {
         let data = self.bitnami_volume().join("data");
         // A stray KAFKA_CFG_ variable must not move the data off the volume of another image.
-        let mount_points = klog::os::sys::mount_points();
+        let mount_points = klog::internal::os::sys::mount_points();
         let is_mounted =
             mount_points.iter().any(|point| point.parent().is_some() && data.starts_with(point));
         let has_volume =

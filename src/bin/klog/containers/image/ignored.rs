@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use klog::broker::{ServerConfig, protocol_of};
-use klog::config::{JAAS, Key, Settings, items_of, start_key};
-use klog::types::visible;
+use klog::broker::ServerConfig;
+use klog::internal::broker::protocol_of;
+use klog::internal::config::{JAAS, Key, Settings, items_of, start_key};
+use klog::internal::types::visible;
 
 use crate::error::Failure;
 

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use klog::broker::{ServerConfig, protocol_of};
-use klog::config::{JAAS, Settings, items};
+use klog::broker::ServerConfig;
+use klog::internal::broker::protocol_of;
+use klog::internal::config::{JAAS, Settings, items};
 
 use super::bitnami;
 use super::environment::Environment;

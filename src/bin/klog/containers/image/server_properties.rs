@@ -1,9 +1,9 @@
 //! Applies the lines of a `server.properties`, or the variables that an image turns into such
 //! lines.
 
-use klog::config::properties::Property;
-use klog::config::properties::providers::{PROVIDERS, Providers};
-use klog::config::{self, JAAS, start_key};
+use klog::internal::config::properties::Property;
+use klog::internal::config::properties::providers::{PROVIDERS, Providers};
+use klog::internal::config::{self, JAAS, start_key};
 
 use super::environment::Variable;
 use super::foreign_keys;

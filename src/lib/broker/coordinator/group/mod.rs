@@ -1,4 +1,4 @@
-//! *Internal.* The group coordinator: membership, rebalances and committed offsets for one
+//! The group coordinator: membership, rebalances and committed offsets for one
 //! partition of `__consumer_offsets`.
 //!
 //! [`Groups`] is a state machine. It takes [`Event`]s and the time, returns [`Effect`]s, and
@@ -48,16 +48,15 @@ mod tests;
 
 pub use cluster::{Authorization, ClusterView, ConsumerGroupConfig, TopicIdPartition};
 pub use consumer::{
-    Assignor, ClassicRecord, ConsumerDescription, ConsumerGroupDescription, ConsumerGroupRecord,
-    ConsumerHeartbeat, ConsumerHeartbeatReply, ConsumerRecord, CurrentRecord, HeartbeatKind,
-    InvalidHeartbeat, MemberState, MigrationPolicy, TargetsRecord,
+    Assignor, ConsumerDescription, ConsumerGroupDescription, ConsumerHeartbeat,
+    ConsumerHeartbeatReply, HeartbeatKind, MigrationPolicy,
 };
 pub use event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, DescribedMember, Effect,
     EndTransaction, Event, Expulsion, Generation, GroupCoordinatorConfig, GroupError, GroupListing,
-    GroupState, InstanceId, Join, JoinRejection, JoinReply, JoinedMember, LeavingMember, MemberId,
-    MemberRef, Now, OffsetToCommit, Protocol, Reply, Sync, SyncReply, Ticket,
+    GroupState, InstanceId, Join, JoinRejection, JoinReply, LeavingMember, MemberId, MemberRef,
+    Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
 };
 pub use groups::Groups;
 pub use offsets::Committed;
-pub use record::{GroupRecord, MemberRecord, Record};
+pub use record::{GroupRecord, Record};

@@ -1,4 +1,4 @@
-//! *Internal.* The transaction coordinator for one partition of `__transaction_state` (KIP-98,
+//! The transaction coordinator for one partition of `__transaction_state` (KIP-98,
 //! KIP-360, KIP-890, KIP-1228).
 //!
 //! [`Transactions`] is a state machine. It takes [`Event`]s and the time, returns [`Effect`]s, and

@@ -177,7 +177,6 @@ impl Partition {
     }
 
     /// Returns how often this partition has been locked. Tests use it to count work.
-    #[doc(hidden)]
     pub fn visits_count(&self) -> u64 {
         self.lock_or_take_offline().observer.membership.releases_count
     }

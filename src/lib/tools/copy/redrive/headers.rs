@@ -154,11 +154,6 @@ pub fn is_error_header(name: &[u8]) -> bool {
         || ERROR_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Returns whether the headers name an original topic.
-pub fn is_dead_letter(headers: &[HeaderView<'_>]) -> bool {
-    headers.iter().any(|header| matches!(field_of(header.name), Some((_, Field::Topic))))
-}
-
 /// Returns the number in one of the headers that Spring writes in binary.
 pub fn binary_number(header: &HeaderView<'_>) -> Option<i64> {
     let name = [&b"kafka_dlt-"[..], b"kafka_", b"x-"]

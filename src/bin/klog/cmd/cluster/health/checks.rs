@@ -1,8 +1,8 @@
 //! Judges an observation. A check is healthy only if nothing that it covers is unknown.
 
 use klog::client::{ErrorCode, LogDirInfo};
+use klog::internal::types::limits::DISK_FREE_BYTES_MIN;
 use klog::types::TopicPartition;
-use klog::types::limits::DISK_FREE_BYTES_MIN;
 use serde::Serialize;
 
 use super::observe::{BrokerState, Controller, Observation, Registrations, Visibility};

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, LogDirInfo, Topics, concurrently};
+use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, LogDirInfo, Topics};
+use klog::internal::client::concurrently;
 use klog::types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
 

@@ -6,11 +6,9 @@ use std::io::{self, IsTerminal as _, Read as _};
 use std::time::Duration;
 
 use klog::client::StoreSource;
-use klog::cluster::{
-    Change, ClusterState, CommandOutcome, Died, Home, Process, Service, ShutdownSignal,
-    ShutdownSignals, Watch,
-};
-use klog::config::properties;
+use klog::cluster::{ClusterState, Died, Home, Process, Service, Watch};
+use klog::internal::cluster::{Change, CommandOutcome, ShutdownSignal, ShutdownSignals};
+use klog::internal::config::properties;
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::mpsc;

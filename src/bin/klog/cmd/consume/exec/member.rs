@@ -14,7 +14,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use klog::client::{Consumer, ConsumerConfig, Event};
-use klog::tools::offsets::NO_LEADER_TIMEOUT;
+use klog::internal::tools::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition};
 
 use super::jobs::Joined;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use klog::client::ClientError;
-use klog::records::terminal::Rendering;
+use klog::internal::records::terminal::Rendering;
+use klog::internal::types::backoff::Backoff;
 use klog::types::TopicName;
-use klog::types::backoff::Backoff;
 
 use crate::cmd::consume::args::ConsumeArgs;
 use crate::cmd::consume::options::{Layout, Options, first_given};

@@ -4,7 +4,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::Context as _;
-use klog::os::sys;
+use klog::internal::os::sys;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 

@@ -8,8 +8,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::process::{ExitStatus, Stdio};
 
 use anyhow::Context as _;
-use klog::records::record::RecordView;
-use klog::types::{CollectMap as _, Offset, TopicPartition};
+use klog::internal::records::record::RecordView;
+use klog::internal::types::CollectMap as _;
+use klog::types::{Offset, TopicPartition};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use klog::client::{AcknowledgeType, ConsumerRecord, ShareDelivery, ShareRecords};
-use klog::records::record::{HeaderView, RecordView};
+use klog::internal::records::record::{HeaderView, RecordView};
 use klog::types::{Offset, TopicPartition};
 use tokio::task::JoinSet;
 

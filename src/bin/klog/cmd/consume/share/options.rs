@@ -1,6 +1,6 @@
 //! Validates the flags of `klog consume --share`.
 
-use klog::records::offset_expr::OffsetExpr;
+use klog::internal::records::offset_expr::OffsetExpr;
 
 use crate::args::ConnectionArgs;
 use crate::cmd::consume::args::ConsumeArgs;

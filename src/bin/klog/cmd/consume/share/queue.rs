@@ -9,7 +9,7 @@ use klog::client::{
     AcknowledgeType, Client, ClientError, Isolation, ShareConsumer, ShareDelivery, ShareEvent,
     ShareRecords,
 };
-use klog::tools::offsets::{NO_LEADER_TIMEOUT, Watermarks};
+use klog::internal::tools::offsets::{NO_LEADER_TIMEOUT, Watermarks};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::config::GroupConfig;

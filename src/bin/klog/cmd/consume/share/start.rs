@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 
 use klog::client::{
     Admin, AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigSource, ErrorCode,
-    GroupKind, Isolation, try_concurrently,
+    GroupKind, Isolation,
 };
-use klog::records::offset_expr::{OffsetExpr, OffsetRange};
-use klog::tools::admin::groups::GroupState;
-use klog::tools::offsets::{self, Watermarks};
+use klog::internal::client::try_concurrently;
+use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange};
+use klog::internal::tools::admin::groups::GroupState;
+use klog::internal::tools::offsets::{self, Watermarks};
 use klog::types::TopicName;
 
 use super::config::{ISOLATION_CONFIG, READ_COMMITTED, fetch_entries};

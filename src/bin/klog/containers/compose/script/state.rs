@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use klog::config::Settings;
+use klog::internal::config::Settings;
 
 use super::super::service::Service;
 use super::super::shell::{NESTING_MAX, Step};

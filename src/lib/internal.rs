@@ -1,0 +1,812 @@
+//! What the binary, tests, benchmarks and fuzzers use beyond the public API. Any release may change
+//! it.
+//!
+//! The modules mirror the real ones. List only what is used, so that the compiler finds dead code.
+
+pub mod broker {
+    pub use crate::broker::api::node::Node;
+    pub use crate::broker::config::protocol_map::protocol_of;
+    pub use crate::broker::runtime::pool::prepare_workers;
+    pub use crate::broker::state::peers::Peers;
+    pub use crate::broker::storage::partition::Partition;
+
+    pub mod controller {
+        pub use crate::broker::controller::{ClusterImage, Command, Partition, Record, Topic};
+    }
+
+    pub mod coordinator {
+        pub mod txn {
+            pub use crate::broker::coordinator::txn::{TxnResult, TxnState};
+        }
+    }
+
+    pub mod inspect {
+        pub use crate::broker::inspect::{
+            BatchHeader, Corrupted, DataDir, DataDirError, FoundBatch, Partition, Piece, Repaired,
+            Verified, awaiting_repair, corrupt, data_dir, partitions, repair, repair_data_dir,
+            scan, verify, verify_data_dir,
+        };
+    }
+
+    pub mod log {
+        pub use crate::broker::log::{
+            DataDir, Log, LogConfig, RecoveryParams, Shutdown, ValidBatch, validate,
+        };
+    }
+
+    pub mod peer {
+        pub use crate::broker::peer::{
+            AcceptedPeer, FaultGate, HandshakeConfig, HandshakeError, PeerConnection,
+            PeerConnectionClass, PeerError, Secret, admit,
+        };
+    }
+
+    pub mod quorum {
+        pub use crate::broker::quorum::{Output, Quorum, QuorumConfig};
+    }
+
+    pub mod replica {
+        pub use crate::broker::replica::{Acks, Outcome};
+    }
+}
+
+pub mod client {
+    pub use crate::client::address_map::with_port;
+    pub use crate::client::concurrent::{concurrently, try_concurrently};
+    pub use crate::client::consumer::{CONSUMER_PROTOCOL, StoredBatch};
+    pub use crate::client::internal_topics::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+    pub use crate::client::security::{ignored_login_options, login_module_properties};
+    pub use crate::protocol::api::k19_create_topics::TOPIC_DEFAULTS;
+    pub use crate::security::CLUSTER_NAME;
+}
+
+pub mod cluster {
+    pub use crate::broker::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
+    pub use crate::cluster::definition::compose::{
+        ComposeProject, PublishedListener, sensitive_node_configs,
+    };
+    pub use crate::cluster::definition::description::{
+        Description, NODES_MAX, declared_topics, numbered,
+    };
+    pub use crate::cluster::definition::options::OptionChange;
+    pub use crate::cluster::faults::heal::heal;
+    pub use crate::cluster::faults::network::DELAY_MS_MAX;
+    pub use crate::cluster::faults::pause::admit_launcher;
+    pub use crate::cluster::faults::requests::{
+        add_request_fault, remove_request_faults, request_faults,
+    };
+    pub use crate::cluster::faults::trace::{RequestTrace, TraceEvent};
+    pub use crate::cluster::lifecycle::command::{CommandOutcome, run};
+    pub use crate::cluster::lifecycle::keep_topics::KeepTopicsOutcome;
+    pub use crate::cluster::lifecycle::log_maintenance::{
+        LogAction, MaintainedReplica, maintain_logs,
+    };
+    pub use crate::cluster::lifecycle::membership::PlannedReassignment;
+    pub use crate::cluster::lifecycle::rejoin::OpenClients;
+    pub use crate::cluster::lifecycle::services::{ServiceStatus, schema_id_file};
+    pub use crate::cluster::lifecycle::temporary::{
+        follow_owner, follow_owner_as_service, temporary_clusters,
+    };
+    pub use crate::cluster::lifecycle::up::NODES_DEFAULT;
+    pub use crate::cluster::monitor::catch_up::spread_leaders;
+    pub use crate::cluster::monitor::status::{NodeStatus, Role, stranded};
+    pub use crate::cluster::monitor::watch::Change;
+    pub use crate::cluster::positions::PositionCheck;
+    pub use crate::cluster::security::issuer::TokenIssuer;
+    pub use crate::cluster::store::data_dir::{cluster_id, has_quorum, has_records};
+    pub use crate::cluster::store::home::{
+        DEFAULT_NAME, VARIABLE, is_absent, named_by_environment, on_lock_wait,
+    };
+    pub use crate::cluster::store::snapshots::{Snapshot, check_snapshot_name};
+    pub use crate::cluster::store::staging::StagedData;
+    pub use crate::cluster::system::signals::{ShutdownSignal, ShutdownSignals};
+    pub use crate::cluster::{
+        ClusterError, ClusterState, DescribedNode, Home, State, Topic, kill_all, running,
+    };
+    pub use crate::protocol::api::k30008_trace::TracedRequest;
+}
+
+pub mod config {
+    pub use crate::config::{
+        BrokerConfig, ConfigError, JAAS, Key, Kind, Layers, Rule, Scope, Settings, TopicConfig,
+        check, is_text, items, items_of, key, keys, set, start_key,
+    };
+
+    #[cfg(feature = "console")]
+    pub mod properties {
+        pub use crate::config::properties::{Property, decode, parse_value, read};
+
+        pub mod providers {
+            pub use crate::config::properties::providers::{PROVIDERS, Providers};
+        }
+    }
+
+    pub mod text {
+        pub use crate::config::text::{decode, decode_lossy, read};
+    }
+
+    pub mod yaml {
+        pub use crate::config::yaml::{Scalar, problem};
+    }
+}
+
+#[cfg(feature = "console")]
+pub mod console {
+    pub use crate::console::{
+        ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, browse,
+        run_jq_worker,
+    };
+
+    pub mod sampler {
+        pub use crate::console::sampler::{
+            GroupSample, PartitionSample, ReplicaCounts, Sample, Sampler, TopicFilter, TopicSample,
+        };
+    }
+}
+
+pub mod os {
+    pub use crate::os::{
+        Acceptor, DirDisk, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener,
+        is_ipv6_loopback_in_use, is_unsupported, sync_dir,
+    };
+
+    pub mod sys {
+        pub use crate::os::sys::{
+            all_pids, command_line, evict, exit_status, grow_pipe, host_name, ignores_signal,
+            is_from_terminal, is_per_process, memory_use, mount_points, open_process, parent_of,
+            path_of, pipe_id, raise_descriptor_limit, sockets_of, stdin_has_writers,
+            unread_pipe_bytes, unsent_bytes, variables, wait_readable, wait_readable_unless,
+            write_without_blocking,
+        };
+    }
+}
+
+pub mod protocol {
+    pub mod api {
+        pub use crate::protocol::api::{ApiKey, Request};
+
+        pub mod k00_produce {
+            pub use crate::protocol::api::k00_produce::{
+                ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData,
+                ResponsePartitionResponse, ResponseTopic,
+            };
+        }
+
+        pub mod k01_fetch {
+            pub use crate::protocol::api::k01_fetch::{
+                FetchRequest, FetchResponse, RequestForgottenTopicsData, RequestPartition,
+                RequestReplicaState, RequestTopic, ResponsePartition, ResponseTopic,
+            };
+        }
+
+        pub mod k02_list_offsets {
+            pub use crate::protocol::api::k02_list_offsets::{
+                ListOffsetsRequest, ListOffsetsResponse, RequestPartition, RequestTopic,
+                ResponsePartition, ResponseTopic,
+            };
+        }
+
+        pub mod k03_metadata {
+            pub use crate::protocol::api::k03_metadata::{
+                MetadataRequest, MetadataResponse, RequestTopic, ResponsePartition, ResponseTopic,
+            };
+        }
+
+        pub mod k08_offset_commit {
+            pub use crate::protocol::api::k08_offset_commit::{
+                OffsetCommitRequest, OffsetCommitResponse, RequestPartition, RequestTopic,
+                ResponsePartition, ResponseTopic,
+            };
+        }
+
+        pub mod k09_offset_fetch {
+            pub use crate::protocol::api::k09_offset_fetch::{
+                OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic,
+                RequestTopic, ResponseGroup,
+            };
+        }
+
+        pub mod k10_find_coordinator {
+            pub use crate::protocol::api::k10_find_coordinator::{
+                FindCoordinatorRequest, ResponseCoordinator,
+            };
+        }
+
+        pub mod k11_join_group {
+            pub use crate::protocol::api::k11_join_group::{
+                JoinGroupRequest, JoinGroupResponse, RequestProtocol,
+            };
+        }
+
+        pub mod k12_heartbeat {
+            pub use crate::protocol::api::k12_heartbeat::{HeartbeatRequest, HeartbeatResponse};
+        }
+
+        pub mod k13_leave_group {
+            pub use crate::protocol::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
+        }
+
+        pub mod k14_sync_group {
+            pub use crate::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
+        }
+
+        pub mod k15_describe_groups {
+            pub use crate::protocol::api::k15_describe_groups::{
+                DescribeGroupsRequest, ResponseGroup,
+            };
+        }
+
+        pub mod k16_list_groups {
+            pub use crate::protocol::api::k16_list_groups::{
+                ListGroupsRequest, ListGroupsResponse, ResponseGroup,
+            };
+        }
+
+        pub mod k17_sasl_handshake {
+            pub use crate::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
+        }
+
+        pub mod k18_api_versions {
+            pub use crate::protocol::api::k18_api_versions::{
+                ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature,
+            };
+        }
+
+        pub mod k19_create_topics {
+            pub use crate::protocol::api::k19_create_topics::{
+                CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
+            };
+        }
+
+        pub mod k20_delete_topics {
+            pub use crate::protocol::api::k20_delete_topics::{
+                DeleteTopicsRequest, DeleteTopicsResponse, RequestTopic, ResponseTopic,
+            };
+        }
+
+        pub mod k21_delete_records {
+            pub use crate::protocol::api::k21_delete_records::{
+                DeleteRecordsRequest, RequestPartition, RequestTopic,
+            };
+        }
+
+        pub mod k22_init_producer_id {
+            pub use crate::protocol::api::k22_init_producer_id::{
+                InitProducerIdRequest, InitProducerIdResponse,
+            };
+        }
+
+        pub mod k23_offset_for_leader_epoch {
+            pub use crate::protocol::api::k23_offset_for_leader_epoch::{
+                OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, RequestPartition,
+                RequestTopic, ResponsePartition, ResponseTopic,
+            };
+        }
+
+        pub mod k24_add_partitions_to_txn {
+            pub use crate::protocol::api::k24_add_partitions_to_txn::{
+                AddPartitionsToTxnRequest, RequestTopic,
+            };
+        }
+
+        pub mod k25_add_offsets_to_txn {
+            pub use crate::protocol::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
+        }
+
+        pub mod k26_end_txn {
+            pub use crate::protocol::api::k26_end_txn::{EndTxnRequest, EndTxnResponse};
+        }
+
+        pub mod k27_write_txn_markers {
+            pub use crate::protocol::api::k27_write_txn_markers::{
+                RequestMarker, RequestTopic, WriteTxnMarkersRequest,
+            };
+        }
+
+        pub mod k28_txn_offset_commit {
+            pub use crate::protocol::api::k28_txn_offset_commit::{
+                RequestPartition, RequestTopic, TxnOffsetCommitRequest,
+            };
+        }
+
+        pub mod k29_describe_acls {
+            pub use crate::protocol::api::k29_describe_acls::{
+                DescribeAclsRequest, DescribeAclsResponse, ResponseAcl, ResponseResource,
+            };
+        }
+
+        pub mod k30002_forward {
+            pub use crate::protocol::api::k30002_forward::{ForwardRequest, RESPONDED};
+        }
+
+        pub mod k30003_faults {
+            pub use crate::protocol::api::k30003_faults::FaultsRequest;
+        }
+
+        pub mod k30_create_acls {
+            pub use crate::protocol::api::k30_create_acls::{
+                CreateAclsRequest, CreateAclsResponse, RequestCreation,
+            };
+        }
+
+        pub mod k31_delete_acls {
+            pub use crate::protocol::api::k31_delete_acls::{
+                DeleteAclsRequest, DeleteAclsResponse, ResponseFilterResult, ResponseMatchingAcl,
+            };
+        }
+
+        pub mod k32_describe_configs {
+            pub use crate::protocol::api::k32_describe_configs::{
+                DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
+                ResponseResult,
+            };
+        }
+
+        pub mod k33_alter_configs {
+            pub use crate::protocol::api::k33_alter_configs::{
+                AlterConfigsRequest, RequestResource,
+            };
+        }
+
+        pub mod k34_alter_replica_log_dirs {
+            pub use crate::protocol::api::k34_alter_replica_log_dirs::{
+                AlterReplicaLogDirsRequest, RequestDir, RequestTopic,
+            };
+        }
+
+        pub mod k35_describe_log_dirs {
+            pub use crate::protocol::api::k35_describe_log_dirs::{
+                DescribeLogDirsRequest, ResponseResult,
+            };
+        }
+
+        pub mod k36_sasl_authenticate {
+            pub use crate::protocol::api::k36_sasl_authenticate::{
+                SaslAuthenticateRequest, SaslAuthenticateResponse,
+            };
+        }
+
+        pub mod k37_create_partitions {
+            pub use crate::protocol::api::k37_create_partitions::{
+                CreatePartitionsRequest, RequestAssignment, RequestTopic,
+            };
+        }
+
+        pub mod k42_delete_groups {
+            pub use crate::protocol::api::k42_delete_groups::{
+                DeleteGroupsRequest, DeleteGroupsResponse, ResponseResult,
+            };
+        }
+
+        pub mod k43_elect_leaders {
+            pub use crate::protocol::api::k43_elect_leaders::{
+                ElectLeadersRequest, RequestTopicPartition,
+            };
+        }
+
+        pub mod k44_incremental_alter_configs {
+            pub use crate::protocol::api::k44_incremental_alter_configs::{
+                IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, RequestConfig,
+                RequestResource, ResponseResource,
+            };
+        }
+
+        pub mod k45_alter_partition_reassignments {
+            pub use crate::protocol::api::k45_alter_partition_reassignments::{
+                AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+                RequestPartition, RequestTopic,
+            };
+        }
+
+        pub mod k46_list_partition_reassignments {
+            pub use crate::protocol::api::k46_list_partition_reassignments::{
+                ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+                ResponsePartition, ResponseTopic,
+            };
+        }
+
+        pub mod k47_offset_delete {
+            pub use crate::protocol::api::k47_offset_delete::OffsetDeleteRequest;
+        }
+
+        pub mod k48_describe_client_quotas {
+            pub use crate::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
+        }
+
+        pub mod k49_alter_client_quotas {
+            pub use crate::protocol::api::k49_alter_client_quotas::{
+                AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp,
+            };
+        }
+
+        pub mod k50_describe_user_scram_credentials {
+            pub use crate::protocol::api::k50_describe_user_scram_credentials::{
+                DescribeUserScramCredentialsRequest, RequestUser,
+            };
+        }
+
+        pub mod k51_alter_user_scram_credentials {
+            pub use crate::protocol::api::k51_alter_user_scram_credentials::{
+                AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+                RequestDeletion, RequestUpsertion, ResponseResult,
+            };
+        }
+
+        pub mod k55_describe_quorum {
+            pub use crate::protocol::api::k55_describe_quorum::{
+                DescribeQuorumRequest, DescribeQuorumResponse, RequestPartition, RequestTopic,
+            };
+        }
+
+        pub mod k57_update_features {
+            pub use crate::protocol::api::k57_update_features::UpdateFeaturesRequest;
+        }
+
+        pub mod k60_describe_cluster {
+            pub use crate::protocol::api::k60_describe_cluster::DescribeClusterRequest;
+        }
+
+        pub mod k61_describe_producers {
+            pub use crate::protocol::api::k61_describe_producers::{
+                DescribeProducersRequest, RequestTopic,
+            };
+        }
+
+        pub mod k64_unregister_broker {
+            pub use crate::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
+        }
+
+        pub mod k65_describe_transactions {
+            pub use crate::protocol::api::k65_describe_transactions::{
+                DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState,
+            };
+        }
+
+        pub mod k66_list_transactions {
+            pub use crate::protocol::api::k66_list_transactions::{
+                ListTransactionsRequest, ListTransactionsResponse,
+            };
+        }
+
+        pub mod k68_consumer_group_heartbeat {
+            pub use crate::protocol::api::k68_consumer_group_heartbeat::{
+                ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
+                RequestTopicPartition,
+            };
+        }
+
+        pub mod k69_consumer_group_describe {
+            pub use crate::protocol::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
+        }
+
+        pub mod k74_list_config_resources {
+            pub use crate::protocol::api::k74_list_config_resources::ListConfigResourcesRequest;
+        }
+
+        pub mod k75_describe_topic_partitions {
+            pub use crate::protocol::api::k75_describe_topic_partitions::DescribeTopicPartitionsRequest;
+        }
+
+        pub mod k76_share_group_heartbeat {
+            pub use crate::protocol::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
+        }
+
+        pub mod k77_share_group_describe {
+            pub use crate::protocol::api::k77_share_group_describe::ShareGroupDescribeRequest;
+        }
+
+        pub mod k78_share_fetch {
+            pub use crate::protocol::api::k78_share_fetch::{
+                AcknowledgementBatch, RequestPartition, RequestTopic, ShareFetchRequest,
+                ShareFetchResponse,
+            };
+        }
+
+        pub mod k79_share_acknowledge {
+            pub use crate::protocol::api::k79_share_acknowledge::ShareAcknowledgeRequest;
+        }
+
+        pub mod k80_add_raft_voter {
+            pub use crate::protocol::api::k80_add_raft_voter::AddRaftVoterRequest;
+        }
+
+        pub mod k81_remove_raft_voter {
+            pub use crate::protocol::api::k81_remove_raft_voter::RemoveRaftVoterRequest;
+        }
+
+        pub mod k90_describe_share_group_offsets {
+            pub use crate::protocol::api::k90_describe_share_group_offsets::{
+                DescribeShareGroupOffsetsRequest, RequestGroup, RequestTopic,
+            };
+        }
+
+        pub mod k91_alter_share_group_offsets {
+            pub use crate::protocol::api::k91_alter_share_group_offsets::{
+                AlterShareGroupOffsetsRequest, RequestPartition, RequestTopic,
+            };
+        }
+
+        pub mod k92_delete_share_group_offsets {
+            pub use crate::protocol::api::k92_delete_share_group_offsets::{
+                DeleteShareGroupOffsetsRequest, RequestTopic,
+            };
+        }
+    }
+
+    pub mod codec {
+        pub use crate::protocol::codec::{Reader, Records, Version, Wire, Writer};
+    }
+
+    pub mod consumer_protocol {
+        pub use crate::protocol::consumer_protocol::{Subscription, encode_assignment};
+    }
+
+    pub mod error {
+        pub use crate::protocol::error::ErrorCode;
+    }
+
+    pub mod header {
+        pub use crate::protocol::header::{RequestHeader, encode_request};
+    }
+
+    pub mod records {
+        pub use crate::protocol::records::{
+            Attributes, BatchBuilder, BatchMut, BatchOptions, BatchView, Compression, ControlType,
+            DecompressedBatch, HEADER_LEN, Header, ProducerStamp, Record, RecordError, compress,
+            control_batch, decompress, split_batches,
+        };
+    }
+}
+
+#[cfg(feature = "console")]
+pub mod records {
+    pub mod csv_output {
+        pub use crate::records::csv_output::CsvWriter;
+    }
+
+    pub mod escape {
+        pub use crate::records::escape::unescape;
+    }
+
+    pub mod filter {
+        pub use crate::records::filter::{Predicate, RecordFilter};
+    }
+
+    pub mod input {
+        pub use crate::records::input::{
+            CellLocale, DateOrder, DecimalMark, Delimited, Delimiter, FieldMapping, Framing,
+            InputDecoder, InputError, InputFormat, Lookahead, ParseStep, ParsedAhead, RecordParser,
+            TableSchema,
+        };
+    }
+
+    pub mod internal {
+        pub use crate::records::internal::DecodedRecord;
+    }
+
+    pub mod jq {
+        pub use crate::records::jq::{JqFilter, JqResult};
+    }
+
+    pub mod jsonl {
+        pub use crate::records::jsonl::{Embed, write, write_failed, write_unparsed};
+    }
+
+    pub mod offset_expr {
+        pub use crate::records::offset_expr::{OffsetExpr, OffsetRange, parse_offset, parse_range};
+    }
+
+    pub mod offsets_csv {
+        pub use crate::records::offsets_csv::parse;
+    }
+
+    pub mod output {
+        pub use crate::records::output::OutputFormat;
+    }
+
+    pub mod record {
+        pub use crate::records::record::{
+            BatchMetadata, HeaderView, InputRecord, LogOffsets, RecordView,
+        };
+    }
+
+    pub mod terminal {
+        pub use crate::records::terminal::Rendering;
+    }
+
+    pub mod text {
+        pub use crate::records::text::{count_of, list_of, shell_quote};
+    }
+
+    pub mod time {
+        pub use crate::records::time::{
+            format_time, invalid_time_message, now_ms, parse_duration, parse_time,
+        };
+    }
+}
+
+#[cfg(feature = "registry")]
+pub mod registry {
+    pub use crate::registry::{
+        Authorization, COMPATIBILITY_LEVELS, ISSUER_PROPERTY, Reference, RegistryClient,
+        RegistryConfig, RegistryError, RegistryProperty, RegistryServer, RegistryServerConfig,
+        RegistryStartError, SchemaText, ServerTls, SubjectVersion, URL_PROPERTY,
+        USER_INFO_PROPERTY, Version, compatibility_level, relative_to,
+    };
+
+    pub mod serdes {
+        pub use crate::registry::serdes::{
+            Decoding, Deserializer, FileSelector, Primitive, RecordPart, SchemaFile, SerdeError,
+            Serializer, ensure_registered,
+        };
+    }
+}
+
+#[cfg(feature = "registry")]
+pub mod schema {
+    pub use crate::schema::{AnomalyKind, Scalars, Schema, SchemaType};
+}
+
+pub mod security {
+    pub use crate::security::Password;
+}
+
+#[cfg(feature = "console")]
+pub mod tools {
+    pub use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+
+    pub mod admin {
+        pub mod acls {
+            pub use crate::tools::admin::acls::{
+                ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
+            };
+        }
+
+        pub mod expiry {
+            pub use crate::tools::admin::expiry::ExpiryCheck;
+        }
+
+        pub mod groups {
+            pub use crate::tools::admin::groups::{
+                DEAD, GroupState, PartitionLag, TopicReader, describe, fetch_lags, fetch_offsets,
+                readers,
+            };
+        }
+
+        pub mod lag {
+            pub use crate::tools::admin::lag::{LagSnapshot, TotalLag};
+        }
+
+        pub mod listeners {
+            pub use crate::tools::admin::listeners::{
+                Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
+                parse_listen_address, parse_voters, wildcard_host, with_default_host,
+            };
+        }
+
+        pub mod marker_lag {
+            pub use crate::tools::admin::marker_lag::explain;
+        }
+
+        pub mod reassignment {
+            pub use crate::tools::admin::reassignment::{
+                ReplicaChange, plan, plan_replication_factor,
+            };
+        }
+
+        pub mod reset {
+            pub use crate::tools::admin::reset::{ResetPlan, ResetTarget, TopicSelection};
+        }
+
+        pub mod retention {
+            pub use crate::tools::admin::retention::{
+                LossCheck, RETENTION_BYTES, RETENTION_MS, growth_question, keep_expired,
+            };
+        }
+
+        pub mod state_topics {
+            pub use crate::tools::admin::state_topics::{check_growable, dependents};
+        }
+
+        pub mod topic_config {
+            pub use crate::tools::admin::topic_config::{
+                Configs, DESCRIBE_TIMEOUT, affects_retention, effective, effective_after,
+                is_set_by, lower_defaults, lowered_default, may_retain_less, overrides, policy_of,
+                retains_less, value_after, values_equal,
+            };
+        }
+
+        pub mod users {
+            pub use crate::tools::admin::users::{
+                delete, fetch_credentials, new_credentials, set_password,
+            };
+        }
+
+        pub mod wait {
+            pub use crate::tools::admin::wait::{
+                GroupWait, Shortfall, TopicWait, matched_topics, missing_members, poll,
+            };
+        }
+    }
+
+    pub mod checkpoint {
+        pub use crate::tools::checkpoint::CheckpointOwner;
+    }
+
+    pub mod copy {
+        pub use crate::tools::copy::{
+            CLIENT_PROPERTIES, Copier, CopyOutcome, check_checkpoint_group, check_schema_conflicts,
+            require_acks, target_deleted,
+        };
+
+        pub mod mirror {
+            pub use crate::tools::copy::mirror::{
+                Mirror, MirrorOptions, MirrorSummary, PlanEvent, TopicSelector,
+                require_distinct_clusters,
+            };
+        }
+
+        pub mod redrive {
+            pub use crate::tools::copy::redrive::{
+                Redrive, RedriveCount, RedriveOutcome, RedriveParams, binary_number,
+            };
+        }
+
+        pub mod resume {
+            pub use crate::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
+        }
+
+        pub mod target {
+            pub use crate::tools::copy::target::{
+                check_lossless, keep_capacity, new_target_configs, source_configs,
+            };
+        }
+    }
+
+    pub mod log_end {
+        pub use crate::tools::log_end::wait_until_readable;
+    }
+
+    pub mod offsets {
+        pub use crate::tools::offsets::{
+            BEST_EFFORT_TIMEOUT, NO_LEADER_TIMEOUT, Watermarks, list_partitions, resolve,
+            resolve_within, truncated_ends, warn_discontinuity, warn_skipped,
+        };
+    }
+
+    pub mod read {
+        pub mod backward_search {
+            pub use crate::tools::read::backward_search::{Match, Tail};
+        }
+
+        pub mod range_reader {
+            pub use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+        }
+
+        pub mod time_range {
+            pub use crate::tools::read::time_range::{TimeFilter, find_ends};
+        }
+    }
+}
+
+pub mod types {
+    pub use crate::types::address::{is_loopback, join_host_port, split_host_port};
+    pub use crate::types::collections::{CollectMap, OrderBy};
+    pub use crate::types::sanitize::{shown_key, visible};
+    pub use crate::types::time::Clock;
+
+    pub mod backoff {
+        pub use crate::types::backoff::{Backoff, OUTAGE};
+    }
+
+    pub mod limits {
+        pub use crate::types::limits::{
+            DECODE_BYTES_MIN, DECODE_BYTES_PER_FRAME_BYTE, DISK_FREE_BYTES_MIN, FRAME_BYTES_MAX,
+            LOGIN_MESSAGES_MAX, MONITOR_CALLS_MAX, NAMED_PARTITIONS_MAX, PENDING_CONNECTIONS_MAX,
+        };
+    }
+
+    pub mod text {
+        pub use crate::types::text::trim_boms;
+    }
+}
