@@ -29,7 +29,7 @@ pub trait Disk {
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// A [`Disk`] on a real directory.
+/// A `Disk` on a real directory.
 #[derive(Debug)]
 pub struct DirDisk {
     dir: PathBuf,

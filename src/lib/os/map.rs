@@ -74,10 +74,4 @@ impl ReadMap {
         }
         (!self.has_faulted.load(Ordering::Relaxed)).then_some(entry)
     }
-
-    /// Returns the first `bytes_len` bytes, limited to the capacity. The caller must know that the
-    /// file has that many.
-    pub fn written(&self, bytes_len: usize) -> &[u8] {
-        &self.map[..bytes_len.min(self.map.len())]
-    }
 }

@@ -166,7 +166,7 @@ pub struct Writer {
     pub bytes: Vec<u8>,
     /// The external bytes to insert, in ascending order of position.
     pub gaps: Vec<Gap>,
-    /// Whether a string exceeded [`limits::TEXT_BYTES_MAX`], which every broker rejects. A
+    /// Whether a string exceeded `limits::TEXT_BYTES_MAX`, which every broker rejects. A
     /// non-flexible version truncates such a string.
     pub has_long_text: bool,
 }
@@ -350,7 +350,7 @@ pub enum Records {
     Null,
     /// Batches in memory.
     Here(Bytes),
-    /// Batches that the sender inserts at a [`Gap`]. Decoding never produces this variant.
+    /// Batches that the sender inserts at a `Gap`. Decoding never produces this variant.
     Elsewhere {
         /// The sender's id for them.
         slot: u32,

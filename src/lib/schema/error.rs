@@ -79,7 +79,7 @@ pub struct Anomaly {
     pub error: DataError,
 }
 
-/// The kinds of [`Anomaly`].
+/// The kinds of `Anomaly`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnomalyKind {
     /// A Protobuf field has another wire type than its declaration. It is read as an unknown field.

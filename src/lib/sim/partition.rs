@@ -51,7 +51,7 @@ pub struct FetchRequest {
     is_list_offsets: bool,
 }
 
-/// The leader's response: an owned [`LeaderFetchResult`].
+/// The leader's response: an owned `LeaderFetchResult`.
 #[derive(Clone, Debug)]
 pub enum FetchResponse {
     Records {
@@ -71,7 +71,7 @@ pub struct ProduceRequest {
     pub params: AppendParams,
 }
 
-/// Collects the driver's output for [`SimPartition::process_output`].
+/// Collects the driver's output for `SimPartition::process_output`.
 #[derive(Default)]
 pub struct Output {
     wakes_followers: bool,

@@ -15,9 +15,9 @@ pub const CHECKPOINT_RETENTION: Duration = Duration::from_secs(100 * 365 * 24 * 
 /// The tool that committed an offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckpointOwner {
-    /// A mirror. The metadata is an [`OffsetMap`].
+    /// A mirror. The metadata is an `OffsetMap`.
     Mirror,
-    /// A transactional copy. The metadata is a [`CopyCheckpoint`].
+    /// A transactional copy. The metadata is a `CopyCheckpoint`.
     Copy,
 }
 

@@ -131,7 +131,7 @@ pub enum TopicNameError {
     /// The name is empty.
     #[error("a topic name must not be empty")]
     Empty,
-    /// The name is longer than [`limits::TOPIC_NAME_LEN_MAX`] bytes.
+    /// The name is longer than `limits::TOPIC_NAME_LEN_MAX` bytes.
     #[error(
         "a topic name must have at most {} characters, but this one has {len}",
         limits::TOPIC_NAME_LEN_MAX

@@ -31,7 +31,7 @@ use crate::security::Authorizer;
 use crate::types::{BrokerId, Clock, SystemClock, TopicPartition};
 
 /// The parts of a running node. Request handlers reach it through
-/// [`Context::node`](crate::broker::Context::node).
+/// `Context::node`.
 pub struct Node {
     /// The configuration that the node was started with.
     pub config: ServerConfig,

@@ -99,7 +99,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
 }
 
 /// Verifies the checkpoints, the metadata log and `meta.properties` of a data directory. A file
-/// from a newer klog version is an error instead of a [`Problem`].
+/// from a newer klog version is an error instead of a `Problem`.
 pub fn verify_data_dir(data: &Path) -> Result<Vec<Problem>, DataDirError> {
     let problem = |error| match error {
         DataDirError::Malformed { path, what } => {

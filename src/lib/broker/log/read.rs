@@ -112,7 +112,7 @@ impl Log {
         .map(|batches| batches.slice)
     }
 
-    /// Finds the batches within `bounds`. Fails with [`ReadError::OutOfRange`] if `from` is outside
+    /// Finds the batches within `bounds`. Fails with `ReadError::OutOfRange` if `from` is outside
     /// the log.
     pub fn read_within(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
         let read = self.read_verified(bounds);

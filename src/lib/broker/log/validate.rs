@@ -41,7 +41,7 @@ pub struct ValidBatch {
     /// The timestamp that it was given, if the topic uses `LogAppendTime`.
     pub append_time: Option<WallMs>,
     /// How the log checks that a transactional batch belongs to an ongoing transaction (KIP-890). A
-    /// client's batch starts as [`TxnProof::OpenHere`], and gets another value if the coordinator
+    /// client's batch starts as `TxnProof::OpenHere`, and gets another value if the coordinator
     /// has to verify the transaction.
     pub proof: TxnProof,
 }

@@ -15,7 +15,7 @@ pub struct Fault {
     pub delay: Duration,
 }
 
-/// Applies a link's current [`Fault`] to one connection.
+/// Applies a link's current `Fault` to one connection.
 #[derive(Clone, Debug)]
 pub struct FaultGate {
     fault: Option<watch::Receiver<Fault>>,

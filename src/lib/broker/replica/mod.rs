@@ -102,7 +102,7 @@ impl TryFrom<i16> for Acks {
     }
 }
 
-/// An input to [`Replica::step`].
+/// An input to `Replica::step`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The controller changed the partition's state.
@@ -128,7 +128,7 @@ pub enum Event {
         /// The fetch offset, which is its log end offset.
         end: Offset,
     },
-    /// The request that [`Effect::ProposeIsr`] started has completed.
+    /// The request that `Effect::ProposeIsr` started has completed.
     IsrResponse {
         /// The leader epoch of the proposal.
         leader_epoch: LeaderEpoch,
@@ -160,7 +160,7 @@ pub enum Event {
     Isolated(bool),
     /// A producer starts waiting until all records below `upto` are committed.
     Await {
-        /// Identifies the request in [`Effect::Complete`].
+        /// Identifies the request in `Effect::Complete`.
         ticket: Ticket,
         /// The offset after the producer's last record.
         upto: Offset,
@@ -170,7 +170,7 @@ pub enum Event {
         /// When the request times out.
         deadline: Tick,
     },
-    /// The time from [`Replica::next_deadline`] has come.
+    /// The time from `Replica::next_deadline` has come.
     Timer,
 }
 

@@ -291,7 +291,7 @@ impl Partition {
     }
 
     /// Fails while a new leader's high watermark may be behind the previous leader's. See
-    /// [`Replica::check_high_watermark`].
+    /// `Replica::check_high_watermark`.
     pub fn check_high_watermark(&self) -> Result<(), ReplicaError> {
         self.lock().replica().check_high_watermark()
     }

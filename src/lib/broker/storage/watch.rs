@@ -55,7 +55,7 @@ impl Watch {
     }
 
     /// Returns whether the watch has seen a change. The flag is set before the change appears in
-    /// [`Waiter::take_changed`], so a caller that checks the flag first and that list later misses
+    /// `Waiter::take_changed`, so a caller that checks the flag first and that list later misses
     /// nothing.
     pub fn has_changed(&self) -> bool {
         self.has_changed.load(Ordering::Acquire)

@@ -47,7 +47,7 @@ pub struct Options {
     pub compose: Option<ComposeProject>,
 }
 
-/// A validated change to [`Options`].
+/// A validated change to `Options`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OptionChange {

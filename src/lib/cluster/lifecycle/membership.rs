@@ -249,7 +249,7 @@ impl Cluster {
     /// Starts a new node and waits until it acknowledges a record. Without a `port`, a free one is
     /// chosen.
     ///
-    /// The node joins the metadata quorum as an observer, and becomes a voter if [`Voting`] calls
+    /// The node joins the metadata quorum as an observer, and becomes a voter if `Voting` calls
     /// for one.
     ///
     /// # Cancel safety

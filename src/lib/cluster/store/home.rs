@@ -135,7 +135,7 @@ impl Home {
     ///
     /// # Errors
     ///
-    /// Fails if the name is invalid, or if there is no [`root`] directory.
+    /// Fails if the name is invalid, or if there is no `root` directory.
     pub fn named(name: &str) -> Result<Home, ClusterError> {
         if !is_valid_name(name) {
             return Err(ClusterError::Name { name: name.to_owned() });

@@ -32,7 +32,7 @@ thread_local! {
     static TRACE: RefCell<DefaultHasher> = RefCell::new(DefaultHasher::new());
 }
 
-/// Runs the future that `main` creates as a process on [`Machine::OBSERVER`], and then ends all
+/// Runs the future that `main` creates as a process on `Machine::OBSERVER`, and then ends all
 /// other processes. Returns the payload if it panics.
 pub fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
     seed: u64,

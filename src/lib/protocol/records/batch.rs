@@ -53,7 +53,7 @@ impl<'a> BatchView<'a> {
     /// Decompresses the records, or borrows them if the batch is not compressed.
     ///
     /// Decompressed output is limited to `bytes_max`, and to
-    /// [`limits::UNCOMPRESSED_BYTES_MAX`](crate::types::limits::UNCOMPRESSED_BYTES_MAX).
+    /// `limits::UNCOMPRESSED_BYTES_MAX`.
     pub fn decompress(&self, bytes_max: usize) -> Result<DecompressedBatch<'a>, RecordError> {
         let bytes = match self.header.attributes.compression()? {
             Compression::None => Cow::Borrowed(self.payload()),

@@ -58,7 +58,7 @@ fn compress_snappy(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// Decompresses `bytes`. The output is limited to `bytes_max`, and to
-/// [`limits::UNCOMPRESSED_BYTES_MAX`].
+/// `limits::UNCOMPRESSED_BYTES_MAX`.
 ///
 /// A size that a header declares is trusted only up to a small multiple of the input. Further
 /// memory is allocated as output is produced.

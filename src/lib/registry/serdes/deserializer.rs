@@ -102,7 +102,7 @@ impl Deserializer {
     /// Appends the decoded form of `bytes`, or returns `None` if they are to be shown unchanged.
     /// `header` is the value of the last [schema id header](RecordPart::header).
     ///
-    /// An [`Anomaly`] is an error. A caller that can show a warning uses [`Self::decode_lenient`].
+    /// An `Anomaly` is an error. A caller that can show a warning uses [`Self::decode_lenient`].
     pub fn decode(
         &mut self,
         topic: &str,
@@ -121,7 +121,7 @@ impl Deserializer {
         }
     }
 
-    /// Like [`Self::decode`], but reads past an [`Anomaly`] and returns it.
+    /// Like [`Self::decode`], but reads past an `Anomaly` and returns it.
     pub fn decode_lenient(
         &mut self,
         topic: &str,

@@ -25,7 +25,7 @@ pub struct State {
     /// Keys that other software has spelled differently. Compaction would keep their records under
     /// a newer one of ours.
     other_spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
-    /// The path of the [`IdFile`](super::id_file::IdFile), on a local cluster.
+    /// The path of the `IdFile`, on a local cluster.
     pub id_file: Option<PathBuf>,
     /// The compatibility level if none is stored. `None` means `BACKWARD`.
     pub default_level: Option<&'static str>,

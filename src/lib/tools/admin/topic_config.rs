@@ -204,7 +204,7 @@ pub fn lowers_retention(
     lowered_default(entries, change, source).is_some()
 }
 
-/// Like [`lowers_retention`], and returns the topic config whose default changes with its new
+/// Like `lowers_retention`, and returns the topic config whose default changes with its new
 /// value.
 pub fn lowered_default(
     entries: &[ConfigEntry],

@@ -33,7 +33,7 @@ pub async fn source_configs(
 }
 
 /// Returns the overrides for a new target of `topic`. `defaults` are those of the target cluster,
-/// as for [`target_configs`].
+/// as for `target_configs`.
 pub fn new_target_configs(
     topic: &TopicName,
     sources: &[ConfigEntry],

@@ -160,7 +160,7 @@ pub enum Event {
     TopicsGone(Vec<(TopicName, TopicId)>),
     /// The clients that sent these requests have disconnected.
     Disconnected(BTreeSet<Ticket>),
-    /// The deadline from [`super::Groups::next_deadline`] may have passed.
+    /// The deadline from `super::Groups::next_deadline` may have passed.
     TimePassed,
     /// Runs the periodic check for expired offsets (`offsets.retention.check.interval.ms`).
     ExpireOffsets,

@@ -58,9 +58,9 @@ impl Default for TxnCoordinatorConfig {
 pub enum Event {
     /// A request for a transactional id.
     Request(Ticket, TransactionalId, TxnRequest),
-    /// The markers that [`Effect::WriteMarkers`] requested have been written to all partitions.
+    /// The markers that `Effect::WriteMarkers` requested have been written to all partitions.
     MarkersWritten(TransactionalId, Producer),
-    /// The deadline from [`super::Transactions::next_deadline`] may have passed.
+    /// The deadline from `super::Transactions::next_deadline` may have passed.
     TimePassed,
     /// Runs the periodic check for timed-out transactions
     /// (`transaction.abort.timed.out.transaction.cleanup.interval.ms`).

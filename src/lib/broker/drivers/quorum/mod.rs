@@ -48,7 +48,7 @@ pub use health::HealthCheck;
 pub use lifecycle::{BrokerEndpoints, Lifecycle};
 pub use peer_reports::collect_reports;
 pub use recovery::{discard_if_outdated, is_outdated};
-pub use roles::{Members, Role};
+pub use roles::Role;
 pub use voters::VoterError;
 
 pub(crate) use driver::DriverCommand;

@@ -161,7 +161,7 @@ impl Verifications {
 }
 
 impl Log {
-    /// Returns the evidence that a producer's batch needs. That is [`TxnProof::OpenHere`] if its
+    /// Returns the evidence that a producer's batch needs. That is `TxnProof::OpenHere` if its
     /// transaction is already open, and otherwise a guard under which the caller must query the
     /// coordinator. Fails for a fenced producer.
     ///

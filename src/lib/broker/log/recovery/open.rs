@@ -66,7 +66,7 @@ pub struct RecoveryParams {
     pub log_start: Offset,
     /// Records below this offset were intact when the last run ended, and no other replica has
     /// them. A crash cannot explain damage there. If valid batches follow it, opening fails with
-    /// [`LogError::Damaged`] instead of truncating.
+    /// `LogError::Damaged` instead of truncating.
     pub irreplaceable_to: Offset,
     /// Whether the partition has other replicas.
     pub is_replicated: bool,

@@ -47,7 +47,7 @@ pub fn isolate(world: &World, machine: Machine) {
     }
 }
 
-/// Undoes [`isolate`].
+/// Undoes `isolate`.
 pub fn heal(world: &World, machine: Machine) {
     for other in others(world, machine) {
         network::unblock(machine, other);

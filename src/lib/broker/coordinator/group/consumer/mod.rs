@@ -36,9 +36,7 @@ pub use assign::Assignor;
 pub use classic::MigrationPolicy;
 pub use heartbeat::{ConsumerHeartbeat, ConsumerHeartbeatReply, HeartbeatKind, InvalidHeartbeat};
 pub use member::State as MemberState;
-pub use record::{
-    ClassicRecord, ConsumerGroupRecord, ConsumerRecord, CurrentRecord, TargetsRecord,
-};
+pub use record::{ConsumerGroupRecord, ConsumerRecord, CurrentRecord, TargetsRecord};
 pub(super) use record::{decode, encode};
 
 use assign::MemberSpec;
