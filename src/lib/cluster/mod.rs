@@ -543,8 +543,8 @@ pub struct Running {
 /// Returns the local cluster for a client that was given no bootstrap servers, or `None` if there
 /// is none.
 ///
-/// The first of these applies: the cluster in [`VARIABLE`], the only running cluster,
-/// [`DEFAULT_NAME`].
+/// The first of these applies: the cluster in `VARIABLE`, the only running cluster,
+/// `DEFAULT_NAME`.
 ///
 /// # Errors
 ///
