@@ -6,10 +6,10 @@ use std::fs;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klog::internal::config::{Layers, Settings, TopicConfig};
 use klog::internal::broker::log::{Log, LogConfig, RecoveryParams, Shutdown, validate};
-use klog::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
+use klog::internal::config::{Layers, Settings, TopicConfig};
 use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
+use klog::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let dir = tempfile::tempdir().expect("a directory");

@@ -101,8 +101,7 @@ impl Server {
     /// - The broker periodically returns the free heap memory of the whole process to the operating
     ///   system.
     /// - Resource limits, other signals, the allocator's configuration and transparent huge pages
-    ///   are left unchanged. `prepare_workers` tunes the last
-    ///   two.
+    ///   are left unchanged.
     ///
     /// # Errors
     ///
