@@ -15,18 +15,17 @@ const DEFAULT_SEEDS: Range<u64> = 0..12;
 
 /// Each bug, the invariant that it must violate, and a seed that finds it.
 const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
-    (PlantedBug::UnfencedProposal, Invariant::SameMetadata, 175),
-    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 2),
-    (PlantedBug::HandoverMissed, Invariant::Containment, 174),
-    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 243),
+    (PlantedBug::UnfencedProposal, Invariant::SameMetadata, 2 << 32 | 175),
+    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 10),
+    (PlantedBug::HandoverMissed, Invariant::Containment, 2 << 32 | 174),
+    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 214),
     (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 75),
-    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 86),
+    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 9 << 32 | 86),
     (PlantedBug::CommitConfirmedEarly, Invariant::CommittedState, 0),
-    (PlantedBug::UncommittedLogServed, Invariant::CommittedState, 0),
-    (PlantedBug::TrimNotStored, Invariant::Trim, 0),
-    (PlantedBug::AcknowledgedBeforeSync, Invariant::Durability, 0),
-    (PlantedBug::JournalRetiredEarly, Invariant::Durability, 0),
-    (PlantedBug::FailedSyncIgnored, Invariant::Durability, 0),
+    (PlantedBug::UncommittedLogServed, Invariant::Atomicity, 67),
+    (PlantedBug::TrimNotStored, Invariant::Trim, 52),
+    (PlantedBug::AcknowledgedBeforeSync, Invariant::CommittedReads, 57),
+    (PlantedBug::JournalRetiredEarly, Invariant::CommittedReads, 120),
 ];
 /// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
 /// a seed plays out, but not its plan.
@@ -83,6 +82,12 @@ fn check_seeds(first: usize) {
         assert!(2 * lossless_count >= seeds_count, "few runs have checked the clients' histories");
         assert!(4 * reached_count >= branches.len(), "the faults have had few effects");
     }
+}
+
+/// In this seed, a node becomes a coordinator right after the sync of that log has failed.
+#[test]
+fn coordinator_of_a_failed_log_does_not_reload_in_a_loop() {
+    assert_eq!(run(217, None).violation.map(|violation| violation.to_string()), None);
 }
 
 #[test]

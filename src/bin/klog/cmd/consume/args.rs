@@ -115,7 +115,7 @@ pub struct ConsumeArgs {
     ///
     /// Starts at the group's committed offsets, without joining the group or committing. TOPIC
     /// defaults to the group's topics.
-    #[arg(long, value_name = "GROUP", value_parser = args::non_empty)]
+    #[arg(long, value_name = "GROUP", value_parser = args::non_empty, hide_short_help = true)]
     pub backlog: Option<String>,
     /// 'time' merges partitions by timestamp
     ///

@@ -126,10 +126,11 @@ impl CoordinatorLog {
             match self.partition.committed(offsets.log_end, self.leader_epoch, tick, deadline).await
             {
                 Outcome::Committed | Outcome::TimedOut => (),
-                Outcome::TooFewInSync => {
+                Outcome::LeaderChanged if !self.is_active() => return false,
+                // A log whose sync has failed ends every wait at once, although it still leads.
+                Outcome::TooFewInSync | Outcome::LeaderChanged => {
                     tokio::time::sleep(Duration::from_millis(COMMIT_POLL_MS)).await
                 }
-                Outcome::LeaderChanged => return false,
             }
             if !self.is_active() {
                 return false;

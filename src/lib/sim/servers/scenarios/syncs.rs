@@ -1,4 +1,4 @@
-//! What waits for a sync, shown with a disk that hangs.
+//! What waits for a sync, shown with a disk that hangs or fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +7,11 @@ use futures_util::future::join3;
 use tokio::time::sleep;
 
 use crate::host::simulated::Machine;
+use crate::host::simulated::probes::PlantedBug;
 use crate::log::LogConfig;
+use crate::sim::report::Invariant;
 use crate::sim::servers::plan::Plan;
-use crate::sim::servers::run::start;
+use crate::sim::servers::run::{simulate, start};
 use crate::sim::servers::world::World;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchBuilder, BatchOptions};
@@ -49,6 +51,27 @@ fn record_is_committed_only_once_every_in_sync_replica_has_synced_it() {
             until("the record is committed", MARGIN, is_committed).await;
         }
     });
+}
+
+/// The general workload rarely shows this bug, because any other replica keeps the record.
+#[test]
+fn record_whose_sync_fails_is_not_acknowledged() {
+    let plan = || Plan::without_faults(1);
+    check(plan, produce_while_syncs_fail);
+    let planted = simulate(0, Some(PlantedBug::FailedSyncIgnored), plan, produce_while_syncs_fail);
+    assert_eq!(planted.violation.map(|violation| violation.invariant), Some(Invariant::Durability));
+}
+
+async fn produce_while_syncs_fail(world: Arc<World>) {
+    start(&world).await;
+    let node = Machine(1);
+    let client = client_with_a_record(&world, &[node]).await;
+    node.change(|state| state.fails_syncs = true);
+    let produced = client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "b").await;
+    node.change(|state| state.fails_syncs = false);
+    if produced == ErrorCode::None {
+        world.violate(Invariant::Durability, "an unsynced record was acknowledged".to_owned());
+    }
 }
 
 #[test]
