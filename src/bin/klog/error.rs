@@ -8,7 +8,7 @@ pub mod hints;
 mod registry;
 mod serdes;
 mod spelling;
-mod toolkit;
+mod tools;
 
 use std::io;
 

@@ -188,7 +188,7 @@ impl Session {
         self.block_on(self.client.admin().topic_configs(topic))
     }
 
-    /// Returns the client and its runtime, for the blocking functions of the toolkit.
+    /// Returns the client and its runtime, for the blocking functions of `tools`.
     pub fn endpoint(&self) -> Endpoint<'_> {
         Endpoint { client: &self.client, runtime: &self.runtime }
     }

@@ -107,7 +107,7 @@ impl From<ClientError> for PageError {
 
 impl From<ToolError> for PageError {
     fn from(error: ToolError) -> PageError {
-        // The toolkit's hints name the flags of the command line.
+        // The hints of `tools` name the flags of the command line.
         let message = match error.kind {
             ToolErrorKind::GroupActive => format!("{error}\nstop the consumers first"),
             ToolErrorKind::CannotRedrive => format!(

@@ -22,7 +22,7 @@ use crate::records::ToolError;
 /// Limits the memory for the results of one record, which stops expressions such as `repeat(.)`.
 const RESULTS_BYTES_MAX: usize = 256 << 20;
 
-/// A compiled jq expression. Its input is the record's [`jsonl`](super::jsonl) envelope.
+/// A compiled jq expression. Its input is the record's `jsonl` envelope.
 ///
 /// Evaluation is not sandboxed: an expression can read the environment, loop forever or overflow
 /// the stack.

@@ -589,8 +589,10 @@ fn removed_topics_and_configs_stay_removed() {
         .assert_failure(1, &["klog cluster up -d --unset KEY"]);
     sandbox.cluster("up -d --unset num.partitions").assert_success();
     assert_eq!(partitions("one"), "1");
-    sandbox.cluster("up -d --set ssl.keystore.location=/no.pem").assert_success();
-    sandbox.cluster("down").assert_success();
+    // A running node is restarted with the new config, which is then already saved.
+    sandbox
+        .cluster("up -d --set ssl.keystore.location=/no.pem")
+        .assert_failure(1, &["--unset KEY"]);
     sandbox.cluster("up -d").assert_failure(1, &["--unset KEY"]);
     sandbox.cluster("up -d --unset ssl.keystore.location").assert_success();
     // A cluster that never started saves no configs.

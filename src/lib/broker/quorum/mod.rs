@@ -9,8 +9,8 @@ mod history;
 mod layout;
 mod logging;
 mod message;
+mod node;
 pub(crate) mod offline;
-mod quorum;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -25,8 +25,8 @@ use crate::protocol::codec::DecodeError;
 use crate::types::BrokerId;
 
 pub use message::Message;
-pub use quorum::Quorum;
-pub(crate) use quorum::{ChangeBasis, EntryBasis, ProposeError, ReportOrigin};
+pub use node::Quorum;
+pub(crate) use node::{ChangeBasis, EntryBasis, ProposeError, ReportOrigin};
 pub(crate) use voter_set::QuorumReport;
 use wal::LOG as LOG_FILE;
 use wal::SNAPSHOT as SNAPSHOT_FILE;

@@ -14,7 +14,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 const ELECT_VERSION: i16 = 2;
 
 impl Cluster {
-    /// Like `until_fully_replicated`, but [`heal`](crate::cluster::heal()) can run in another
+    /// Like `until_fully_replicated`, but `heal` can run in another
     /// process meanwhile.
     pub async fn until_replicated(&mut self, within: Duration) -> Result<(), Option<Partitions>> {
         let replicated = self.allowing_heal(until_fully_replicated(&self.state, within)).await;

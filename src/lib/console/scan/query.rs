@@ -79,7 +79,7 @@ pub fn in_utc(position: &str) -> String {
     }
 }
 
-/// Returns the `klog consume --grep` argument. The pattern is checked here, because the toolkit's
+/// Returns the `klog consume --grep` argument. The pattern is checked here, because the filter's
 /// error names that flag.
 fn grep(field: &str, pattern: &str) -> Result<Search> {
     regex::bytes::Regex::new(pattern).map_err(|error| {

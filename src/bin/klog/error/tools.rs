@@ -1,4 +1,4 @@
-//! Maps toolkit errors to the error codes and exit statuses of the command line.
+//! Maps a `ToolError` to the error codes and exit statuses of the command line.
 
 use klog::internal::tools::{ToolError, ToolErrorKind};
 
