@@ -3,6 +3,7 @@
 mod demand;
 mod equality;
 mod input;
+mod outline;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use jaq_json::{Num, Rc, Val};
 
 use self::demand::Demand;
 use self::equality::Equality;
+use self::outline::Outline;
 use super::jsonl::Embed;
 use super::record::RecordView;
 use crate::records::ToolError;
@@ -33,6 +35,7 @@ pub struct JqFilter {
     /// The part of the input that the results depend on.
     needed_for_results: Demand,
     equality: Option<Equality>,
+    outline: Outline,
 }
 
 /// One output of an expression.
@@ -80,7 +83,20 @@ impl JqFilter {
             needed_to_decide: Demand::of_expression(code, &Demand::TYPE_ONLY),
             needed_for_results: Demand::of_expression(code, &Demand::Whole),
             equality: term.as_ref().and_then(Equality::of_expression),
+            outline: term.as_ref().map(Outline::of_expression).unwrap_or_default(),
         })
+    }
+
+    /// Returns whether the results can depend on this member of the input, if only because they
+    /// include it.
+    pub fn may_use(&self, member: &str) -> bool {
+        self.needed_for_results.of_member(member.as_bytes()).is_some()
+    }
+
+    /// Returns whether the expression needs the content of `key` or `value`: it names that member,
+    /// and does not also handle binary data by naming its `_b64` form.
+    pub fn reads(&self, member: &str) -> bool {
+        self.outline.names(member) && !self.outline.names(&format!("{member}_b64"))
     }
 
     /// Returns the results for a record, or the message of a run-time error. No results means that

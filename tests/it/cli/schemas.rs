@@ -4,6 +4,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use crate::support::Node;
+use crate::support::cli::{ok, run_words};
 use crate::support::terminal::Terminal;
 use crate::support::transcript::check_against;
 
@@ -47,7 +48,7 @@ fn bad_records() {
 }
 
 #[test]
-fn only_a_terminal_decodes_by_default() {
+fn plain_output_is_decoded_only_on_a_terminal() {
     let (node, url) = node_with_registry();
     let run = |script: &str, code| {
         let mut command = Command::new("sh");
@@ -85,4 +86,45 @@ fn only_a_terminal_decodes_by_default() {
         assert!(shown.contains(expected), "{flags}: {shown}");
         assert_eq!(shown.matches("cannot decode").count(), failures_count, "{flags}: {shown}");
     }
+}
+
+#[test]
+fn filters_and_csv_decode_in_a_pipe() {
+    let (node, url) = node_with_registry();
+    let schema = format!("{SCHEMAS}/customer.avsc");
+    let input = b"{\"name\":\"Ada\"}\n{\"name\":\"Bob\"}\n";
+    ok(&node, &["produce", "t", "--registry", &url, "--value-schema", &schema], input);
+    let run = |words: &str| run_words(&node, &format!("{words} --registry {url}"), "");
+    let stdout = |words: &str| run(words).assert_success().stdout;
+
+    let stored = "\0\0\0\0\x01\x06Bob\n";
+    let select = r#"--jq select(.value.name=="Bob")"#;
+    let grep = r#"--grep v:"name":"Bob""#;
+    for (flags, expected) in [
+        (format!("{select}|.offset"), "1\n"),
+        (format!("{select}|.offset -g g --exec cat"), "1\n"),
+        ("--jq .value.name --share s".to_owned(), "Ada\nBob\n"),
+        ("-o 1 --jq del(.value.name)|[.value,.value_b64]".to_owned(), "[{},null]\n"),
+        (grep.to_owned(), stored),
+        (format!("{grep} -g h --exec cat"), stored),
+        (format!("{grep} -s raw"), ""),
+        (format!("{grep} --raw"), ""),
+        ("-o 1".to_owned(), stored),
+    ] {
+        assert_eq!(stdout(&format!("consume t -e {flags}")), expected, "{flags}");
+    }
+    assert!(stdout("consume t -e --output csv").contains(r#""{""name"":""Bob""}""#));
+    assert_eq!(stdout(&format!("consume t -e -J {grep}")), stdout("consume t -e -J -o 1"));
+
+    stdout(&format!("topic copy t copied {select}"));
+    assert_eq!(stdout("consume copied -e"), stored);
+    stdout(&format!("topic redrive t --to copied -y {grep}"));
+    assert_eq!(stdout("consume copied -e"), stored.repeat(2));
+
+    // The key looks like the unknown schema id 7, which matters only to a filter that reads it.
+    ok(&node, &["produce", "odd", "-K", ":"], b"\0\0\0\0\x07k:v\n");
+    assert_eq!(stdout(r#"consume odd -e --jq select(.value=="v")|del(.headers)|.offset"#), "0\n");
+    run("consume odd -e --grep k:x").assert_failure(1, &["cannot decode the key"]);
+    run_words(&node, &format!("consume t -e {select} --registry {}", broken_registry()), "")
+        .assert_failure(1, &["cannot decode the value"]);
 }

@@ -44,6 +44,29 @@ fn common_expressions_need_only_the_fields_that_they_name() {
 }
 
 #[test]
+fn an_expression_reads_the_value_only_if_it_names_that_of_the_record() {
+    for (code, expected) in [
+        (".value", true),
+        ("{value}", true),
+        ("del(.value.email)", true),
+        ("del(.. | .email?)", true),
+        ("select(.offset > 1) | .value.a = 1", true),
+        ("select(any(.value.items[]; . > 1)) | del(.headers)", true),
+        (". as $record | .headers[] | $record.value", true),
+        (".", false),
+        ("del(.headers)", false),
+        (".value // .value_b64", false),
+        ("del(.value, .value_b64)", false),
+        (".headers | map({(.name): .value})", false),
+        ("select(any(.headers[]; .value == 1))", false),
+        ("with_entries(select(.value != null))", false),
+    ] {
+        let filter = JqFilter::parse(code).expect("the expression is valid");
+        assert_eq!(filter.reads("value"), expected, "{code}");
+    }
+}
+
+#[test]
 fn the_input_lacks_the_members_that_are_not_needed() {
     let demand = Demand::of_expression("[.offset, .value.a.b]", &Demand::Whole);
     let value = br#"{"a": {"b": [1], "c": 2}, "d": 3}"#;

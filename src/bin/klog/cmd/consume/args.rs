@@ -135,7 +135,7 @@ pub struct ConsumeArgs {
     pub deserializer: Vec<String>,
     /// On a bad record: fail (default), skip or raw
     ///
-    /// 'fail' stops at a record that -s cannot decode or on which --jq fails, and does not commit
+    /// 'fail' stops at a record that cannot be decoded or on which --jq fails, and does not commit
     /// it. 'skip' leaves it out: -g commits it, and --share rejects it. 'raw' uses the stored bytes
     /// of what cannot be decoded. Both count such records. An unreachable registry always fails.
     #[arg(long, value_name = "ACTION", default_value = "fail", hide_default_value = true)]
@@ -202,7 +202,7 @@ pub struct ConsumeArgs {
     /// Do not decode internal topics and markers
     ///
     /// Applies to __consumer_offsets, __transaction_state and transaction markers. Also turns off
-    /// the automatic decoding of schemas on a terminal.
+    /// the automatic decoding of schemas.
     #[arg(long, hide_short_help = true)]
     pub raw: bool,
     /// Exit after this idle time, e.g. 10s

@@ -10,7 +10,8 @@ pub fn command() -> Subcommand {
              in the meantime, and new topics that match -r, are read from their start.\n\n\
              On a terminal, control characters in records are escaped and JSON is coloured \
              (unless NO_COLOR is set). Pipes and files get the bytes unchanged. If a schema \
-             registry is known, a terminal also gets records with a schema id decoded.\n\n\
+             registry is known, records with a schema id are decoded for a terminal, and always \
+             for --grep, --jq and CSV. --grep alone does not change what a pipe gets.\n\n\
              Deserializers (-s):\nauto         any format from the registry, if there is a schema \
              id\navro         require this format; also protobuf, json-schema\n\
              FILE         a local .avsc, .proto[#MESSAGE] or .json schema\n\

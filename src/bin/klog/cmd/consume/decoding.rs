@@ -1,8 +1,10 @@
-//! `consume -s`: decodes keys, values and headers before they are filtered and printed.
+//! Decodes keys, values and headers before they are filtered and printed: as `-s` says, or else
+//! with the known registry if something needs their content.
 
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
+use klog::internal::records::jq::JqFilter;
 use klog::internal::records::jsonl::Embed;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::registry::RegistryClient;
@@ -32,6 +34,51 @@ pub struct DecodingFlags<'a> {
     pub on_error: OnError,
 }
 
+/// Why a key or a value is decoded, which decides what a failure means. The strongest need counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Need {
+    Unused,
+    /// A terminal shows it. Any failure is only a warning.
+    Displayed,
+    /// The output may include it. If it does not match a schema, it keeps its stored bytes, because
+    /// a big-endian number can look like a schema id.
+    Passed,
+    /// The result depends on its content, or `-s` was given. A failure makes a bad record.
+    Read,
+}
+
+/// What is needed of a record's key and value.
+#[derive(Clone, Copy, Debug)]
+pub struct Needs {
+    key: Need,
+    value: Need,
+}
+
+impl Needs {
+    /// Returns the needs of `--grep` and `--jq`.
+    pub fn of_filters(grep: &[String], jq: Option<&JqFilter>) -> Needs {
+        let need = |prefix: &str, member: &str| {
+            if greps(grep, prefix) || jq.is_some_and(|jq| jq.reads(member)) {
+                Need::Read
+            } else if jq.is_some_and(|jq| jq.may_use(member)) {
+                Need::Passed
+            } else {
+                Need::Unused
+            }
+        };
+        Needs { key: need("k:", "key"), value: need("v:", "value") }
+    }
+
+    fn raise(&mut self, other: Needs) {
+        self.key = self.key.max(other.key);
+        self.value = self.value.max(other.value);
+    }
+
+    fn strongest(self) -> Need {
+        self.key.max(self.value)
+    }
+}
+
 /// Which deserializers to use.
 #[derive(Debug)]
 pub struct DecodingOptions {
@@ -45,8 +92,9 @@ pub struct DecodingOptions {
     /// The failure for a record with a schema id, if `-s avro` has no registry.
     no_registry: Option<Failure>,
     on_error: OnError,
-    /// Decoding was not requested, so a failure is only a warning.
-    is_implicit: bool,
+    needs: Needs,
+    /// Whether only `--grep` sees the decoded record, and the output has the stored bytes.
+    only_selects: bool,
     /// False with `--value text`.
     embeds_value: bool,
     is_structured: bool,
@@ -54,44 +102,83 @@ pub struct DecodingOptions {
 }
 
 impl DecodingOptions {
-    /// Returns `None` if records are printed as they are stored.
-    pub fn new(args: &ConsumeArgs, ctx: &Context) -> anyhow::Result<Option<DecodingOptions>> {
+    /// Returns `None` if records are filtered and printed as they are stored.
+    pub fn new(
+        args: &ConsumeArgs,
+        jq: Option<&JqFilter>,
+        ctx: &Context,
+    ) -> anyhow::Result<Option<DecodingOptions>> {
         let out = ctx.out;
-        let url = args.registry.as_deref();
-        let is_implicit = args.deserializer.is_empty();
-        if is_implicit
-            && (args.raw || !std::io::stdout().is_terminal() || formats_stored_bytes(args))
-        {
-            return Ok(None);
-        }
-
         let flags = DecodingFlags {
             deserializers: &args.deserializer,
-            registry: url,
+            registry: args.registry.as_deref(),
             proto_path: &args.proto_path,
             on_error: args.on_error,
         };
-        let options = if is_implicit {
-            let registry = match registry::find(ctx, url) {
-                Ok(None) => return Ok(None),
-                Ok(registry) => registry,
-                Err(error) => {
-                    out.warn(format!("records are not decoded: {error:#}"));
-                    return Ok(None);
-                }
-            };
-            let key = if uses_key(args, out) { Decoding::Auto } else { Decoding::Raw };
-            let raw = DecodingOptions::parse(flags, false, is_structured(args, out), ctx)?;
-            DecodingOptions { key, value: Decoding::Auto, registry, is_implicit, ..raw }
-        } else {
-            DecodingOptions::parse(flags, uses_key(args, out), is_structured(args, out), ctx)?
-        };
-        Ok(Some(DecodingOptions { embeds_value: args.value != Some(ValueType::Text), ..options }))
+        let is_structured = is_structured(args, out);
+        let embeds_value = args.value != Some(ValueType::Text);
+        if !args.deserializer.is_empty() {
+            let options = DecodingOptions::parse(flags, uses_key(args, out), is_structured, ctx)?;
+            return Ok(Some(DecodingOptions { embeds_value, ..options }));
+        }
+        if args.raw || formats_stored_bytes(args) {
+            return Ok(None);
+        }
+
+        let mut needs = Needs::of_filters(&args.grep, jq);
+        let mut only_selects = false;
+        // A command or a share group must not get a record whose decoding failed with a warning.
+        let is_displayed =
+            std::io::stdout().is_terminal() && args.exec.is_none() && args.share.is_none();
+        match (jq, args.output) {
+            (Some(_), _) => {}
+            (None, Some(OutputType::Csv)) => {
+                needs.raise(Needs { key: Need::Passed, value: Need::Read });
+            }
+            (None, _) if is_displayed => {
+                let key = if uses_key(args, out) { Need::Displayed } else { Need::Unused };
+                needs.raise(Needs { key, value: Need::Displayed });
+            }
+            (None, _) => only_selects = true,
+        }
+        let options = DecodingOptions::automatic(flags, needs, is_structured, ctx)?;
+        Ok(options.map(|options| DecodingOptions { embeds_value, only_selects, ..options }))
     }
 
-    /// Returns whether decoding was not requested.
-    pub fn is_implicit(&self) -> bool {
-        self.is_implicit
+    /// Returns the options for a run without `-s`, or `None` if nothing is needed or no registry is
+    /// known.
+    pub fn automatic(
+        flags: DecodingFlags<'_>,
+        needs: Needs,
+        is_structured: bool,
+        ctx: &Context,
+    ) -> anyhow::Result<Option<DecodingOptions>> {
+        if needs.strongest() == Need::Unused {
+            return Ok(None);
+        }
+        let registry = match registry::find(ctx, flags.registry) {
+            Ok(None) => return Ok(None),
+            Ok(registry) => registry,
+            Err(error) if needs.strongest() == Need::Displayed => {
+                ctx.out.warn(format!("records are not decoded: {error:#}"));
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+        let [key, value] = [needs.key, needs.value]
+            .map(|need| if need == Need::Unused { Decoding::Raw } else { Decoding::Auto });
+        let raw = DecodingOptions::parse(flags, false, is_structured, ctx)?;
+        Ok(Some(DecodingOptions { key, value, registry, needs, ..raw }))
+    }
+
+    /// Returns whether a decoder prints warnings of its own.
+    pub fn may_warn(&self) -> bool {
+        [self.needs.key, self.needs.value].contains(&Need::Displayed)
+    }
+
+    /// Returns whether the output has the stored bytes of the records that are selected.
+    pub fn only_selects(&self) -> bool {
+        self.only_selects
     }
 
     /// Applies `--on-error` to a part of a record that cannot be decoded. Adds a problem unless
@@ -156,7 +243,8 @@ impl DecodingOptions {
             registry,
             no_registry,
             on_error: flags.on_error,
-            is_implicit: false,
+            needs: Needs { key: Need::Read, value: Need::Read },
+            only_selects: false,
             embeds_value: true,
             is_structured,
             out: ctx.out,
@@ -229,7 +317,12 @@ fn uses_key(args: &ConsumeArgs, out: Output) -> bool {
     is_structured(args, out)
         || args.key_delimiter.is_some()
         || args.format.as_ref().is_some_and(|format| format.contains("%k") || format.contains("%K"))
-        || args.grep.iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"))
+        || greps(&args.grep, "k:")
+}
+
+/// Returns whether a value of `--grep` applies to the field with this prefix.
+pub fn greps(filters: &[String], prefix: &str) -> bool {
+    filters.iter().any(|filter| filter.trim_start_matches('!').starts_with(prefix))
 }
 
 /// Returns whether `-f` asks for sizes or bytes, which automatic decoding must not change.
@@ -411,7 +504,14 @@ impl PartDecoder<'_> {
         let part = self.part;
         let message = format!("cannot decode the {part} at {}: {error}", position(record));
         let is_registry_failure = matches!(error, SerdeError::Registry(_));
-        if !self.options.is_implicit {
+        let need = match part {
+            RecordPart::Key => self.options.needs.key,
+            RecordPart::Value => self.options.needs.value,
+        };
+        if need == Need::Passed && !is_registry_failure {
+            return Ok(());
+        }
+        if need != Need::Displayed {
             // Without a working registry, `--on-error` would apply to every record.
             return match (error, &self.options.no_registry) {
                 (SerdeError::Schema(_), Some(no_registry)) => Err(no_registry.clone()),

@@ -107,6 +107,11 @@ impl Options {
         };
 
         let embeds_value = args.value.map_or(args.jq.is_some(), |value| value == ValueType::Json);
+        let layout = layout(args, ctx.out.json)?;
+        let jq = args.jq.as_deref().map(JqFilter::parse).transpose()?;
+        let grep =
+            args.grep.iter().map(|filter| RecordFilter::parse(filter)).collect::<Result<_, _>>()?;
+        let decoding = DecodingOptions::new(args, jq.as_ref(), ctx)?;
         Ok(Options {
             topics,
             subscription,
@@ -119,15 +124,11 @@ impl Options {
             times: if args.share.is_some() { TimeFilter::default() } else { TimeFilter::of(range) },
             exit: exits(args),
             count: args.count,
-            layout: layout(args, ctx.out.json)?,
+            layout,
             rendering: rendering(),
             embed: if embeds_value { Embed::Value } else { Embed::Nothing },
-            jq: args.jq.as_deref().map(JqFilter::parse).transpose()?,
-            grep: args
-                .grep
-                .iter()
-                .map(|filter| RecordFilter::parse(filter))
-                .collect::<Result<_, _>>()?,
+            jq,
+            grep,
             timeout: args.timeout,
             tail: args.tail,
             merges_by_time: args.order == Some(Order::Time),
@@ -135,7 +136,7 @@ impl Options {
             backlog: args.backlog.clone(),
             control: args.control,
             raw: args.raw,
-            decoding: DecodingOptions::new(args, ctx)?,
+            decoding,
             on_error: args.on_error,
             problem_counts: ProblemCounts::new(ctx.out),
         })

@@ -76,7 +76,7 @@ impl<'a> Printer<'a> {
             Layout::Format(format) => !format.shows_index(),
             Layout::Csv => false,
         };
-        let may_warn = self.options.decoding.as_ref().is_some_and(DecodingOptions::is_implicit);
+        let may_warn = self.options.decoding.as_ref().is_some_and(DecodingOptions::may_warn);
         is_expensive && is_independent && !may_warn
     }
 
@@ -202,8 +202,18 @@ impl<'a> Printer<'a> {
         ) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         self.problems.clear();
-        let result = self.with_decoded(view, |printer, view, embed, decoded| {
-            if printer.passes_grep(view) { f(printer, view, embed, decoded) } else { Ok(false) }
+        let options = self.options;
+        let prints_stored = options.decoding.as_ref().is_some_and(DecodingOptions::only_selects);
+        let stored = view;
+        let result = self.with_decoded(stored, |printer, view, embed, decoded| {
+            if !printer.passes_grep(view) {
+                return Ok(false);
+            }
+            if prints_stored && decoded.is_none() {
+                let stored = RecordView { index: view.index, ..*stored };
+                return f(printer, &stored, options.embed, None);
+            }
+            f(printer, view, embed, decoded)
         })?;
         match result {
             Some(Err(failure)) if self.options.on_error == OnError::Skip => {

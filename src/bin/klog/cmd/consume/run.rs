@@ -42,10 +42,10 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut options = Options::new(&args, ctx)?;
     if let Some(exec) = &exec {
         runner::check_syntax(&exec.command)?;
-        exec.adapt(&args, &mut options);
+        exec.adapt(&mut options);
     }
     if let Some(share) = share {
-        share::ShareOptions::adapt(&args, &mut options);
+        share::ShareOptions::adapt(&mut options);
         return share::run(&share, exec.as_ref(), &options, ctx);
     }
 

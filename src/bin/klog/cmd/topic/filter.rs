@@ -15,7 +15,7 @@ use siphasher::sip::SipHasher;
 
 use crate::args;
 use crate::cmd::consume::bad_records::{OnError, Problem, ProblemCounts, ProblemKind, jq_failure};
-use crate::cmd::consume::decoding::{DecodingFlags, DecodingOptions, RecordDecoder};
+use crate::cmd::consume::decoding::{DecodingFlags, DecodingOptions, Needs, RecordDecoder, greps};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
@@ -41,13 +41,13 @@ pub struct FilterArgs {
     jq: Option<String>,
     /// Decode records for --grep and --jq
     ///
-    /// 'klog consume --help' lists the deserializers. The records are still written with their
-    /// original bytes.
+    /// 'klog consume --help' lists the deserializers. The default is auto if a registry is known.
+    /// The records are still written with their original bytes.
     #[arg(short = 's', long, value_name = "TYPE")]
     deserializer: Vec<String>,
     /// On a bad record: fail (default), skip or raw
     ///
-    /// 'skip' leaves out a record that -s cannot decode or on which --jq fails. 'raw' filters an
+    /// 'skip' leaves out a record that cannot be decoded or on which --jq fails. 'raw' filters an
     /// undecodable record by its stored bytes. Both count such records.
     #[arg(long, value_name = "ACTION", default_value = "fail", hide_default_value = true)]
     on_error: OnError,
@@ -89,30 +89,29 @@ impl Filter {
             .into());
         }
 
-        let reads_keys = args.jq.is_some()
-            || args.grep.iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"));
+        let grep =
+            args.grep.iter().map(|filter| RecordFilter::parse(filter)).collect::<Result<_, _>>()?;
+        let jq = args.jq.as_deref().map(JqFilter::parse).transpose()?;
+        let flags = DecodingFlags {
+            deserializers: &args.deserializer,
+            registry: args.registry.as_deref(),
+            proto_path: &args.proto_path,
+            on_error: args.on_error,
+        };
         let decoding = if args.deserializer.is_empty() {
-            None
+            let needs = Needs::of_filters(&args.grep, jq.as_ref());
+            DecodingOptions::automatic(flags, needs, jq.is_some(), ctx)?
         } else {
-            let flags = DecodingFlags {
-                deserializers: &args.deserializer,
-                registry: args.registry.as_deref(),
-                proto_path: &args.proto_path,
-                on_error: args.on_error,
-            };
-            Some(DecodingOptions::parse(flags, reads_keys, args.jq.is_some(), ctx))
+            let reads_keys = jq.is_some() || greps(&args.grep, "k:");
+            Some(DecodingOptions::parse(flags, reads_keys, jq.is_some(), ctx)?)
         };
         Ok(Filter {
             range,
             has_relative_time: range_at(now_ms() - 1000).ok() != Some(range),
             hash: hash(args, range),
-            grep: args
-                .grep
-                .iter()
-                .map(|filter| RecordFilter::parse(filter))
-                .collect::<Result<_, _>>()?,
-            jq: args.jq.as_deref().map(JqFilter::parse).transpose()?,
-            decoding: decoding.transpose()?,
+            grep,
+            jq,
+            decoding,
             on_error: args.on_error,
             problem_counts: ProblemCounts::new(ctx.out),
             out: ctx.out,

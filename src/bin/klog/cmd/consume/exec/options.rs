@@ -75,10 +75,7 @@ impl ExecOptions {
 
     /// Adapts the printer's options, so that a command gets the exact bytes whatever klog's stdout
     /// is.
-    pub fn adapt(&self, args: &ConsumeArgs, options: &mut Options) {
-        if args.deserializer.is_empty() {
-            options.decoding = None;
-        }
+    pub fn adapt(&self, options: &mut Options) {
         options.rendering = Rendering::Raw;
         options.layout = match std::mem::replace(&mut options.layout, Layout::Json) {
             Layout::Format(format) => {

@@ -74,11 +74,7 @@ impl ShareOptions {
     }
 
     /// Adapts the printer's options. It must not skip records before `-o N`.
-    pub fn adapt(args: &ConsumeArgs, options: &mut Options) {
+    pub fn adapt(options: &mut Options) {
         options.range.to = None;
-        // Automatic decoding on a terminal tolerates errors.
-        if args.deserializer.is_empty() {
-            options.decoding = None;
-        }
     }
 }
