@@ -105,6 +105,23 @@ impl JqFilter {
         self.run_on(&|demand| input::of_record(record, embed, demand))
     }
 
+    /// Returns whether one of a record's results is an edited copy of it. That is an object which
+    /// is neither the input nor a part of it, and which has the record's metadata or comes from an
+    /// expression that assigns or deletes.
+    pub fn has_edited(&self, record: &RecordView<'_>, embed: Embed, results: &[JqResult]) -> bool {
+        let mut objects = results
+            .iter()
+            .filter(|result| result.json().starts_with(b"{"))
+            .filter_map(|result| input::of_json(result.json(), &Demand::Whole).ok())
+            .filter(|object| self.outline.has_edit || has_metadata(object))
+            .peekable();
+        if objects.peek().is_none() {
+            return false;
+        }
+        let input = input::of_record(record, embed, &Demand::Whole);
+        input.is_ok_and(|input| objects.any(|object| !is_part_of(&object, &input)))
+    }
+
     /// Like [`JqFilter::run`], for an envelope that is already JSON text.
     pub fn run_json(&self, envelope: &[u8]) -> Result<Vec<JqResult>, String> {
         self.run_on(&|demand| input::of_json(envelope, demand))
@@ -176,6 +193,27 @@ impl JqResult {
     /// Returns a string without quotes and any other result as JSON, like `jq -r`.
     pub fn text(&self) -> std::borrow::Cow<'_, [u8]> {
         super::json::content(&self.0).ok().flatten().unwrap_or(self.json().into())
+    }
+}
+
+/// Returns whether a value has most of the members that describe a record in its envelope.
+fn has_metadata(value: &Val) -> bool {
+    const NAMES: [&str; 7] =
+        ["topic", "partition", "offset", "timestamp", "timestamp_type", "leader_epoch", "headers"];
+    let Val::Obj(members) = value else { return false };
+    let found = NAMES.into_iter().filter(|name| members.contains_key(&Val::utf8_str(*name)));
+    found.count() >= NAMES.len() - 2
+}
+
+/// Returns whether `part` equals `whole` or a value that is nested in it.
+fn is_part_of(part: &Val, whole: &Val) -> bool {
+    if part == whole {
+        return true;
+    }
+    match whole {
+        Val::Arr(items) => items.iter().any(|item| is_part_of(part, item)),
+        Val::Obj(members) => members.values().any(|member| is_part_of(part, member)),
+        Val::Null | Val::Bool(_) | Val::Num(_) | Val::TStr(_) | Val::BStr(_) => false,
     }
 }
 

@@ -6,6 +6,7 @@ mod consume;
 mod consumer_protocol;
 mod exec;
 mod exec_crashes;
+mod filters;
 mod follow;
 mod group;
 mod group_retries;

@@ -1,4 +1,4 @@
-//! Finds the members of its input that a jq expression names.
+//! Finds the members of its input that a jq expression names, and whether it edits anything.
 //!
 //! [`Demand`](super::demand::Demand) bounds what an expression may observe. This analysis gives
 //! what it asks for: `del(.value.email)` names `value`, and `del(.headers)` does not, although both
@@ -18,6 +18,8 @@ pub(super) struct Outline {
     members: BTreeSet<String>,
     /// The variables that are bound to the record.
     aliases: BTreeSet<String>,
+    /// Whether the expression assigns or deletes.
+    pub has_edit: bool,
 }
 
 impl Outline {
@@ -132,10 +134,12 @@ impl Outline {
                 false
             }
             BinaryOp::Update => {
+                self.has_edit = true;
                 self.visit(right, is_left_record);
                 on_record
             }
             BinaryOp::Assign | BinaryOp::UpdateMath(_) | BinaryOp::UpdateAlt => {
+                self.has_edit = true;
                 self.visit(right, on_record);
                 on_record
             }
@@ -143,6 +147,7 @@ impl Outline {
     }
 
     fn visit_call(&mut self, name: &str, arguments: &[Term<'_>], on_record: bool) -> bool {
+        self.has_edit |= matches!(name, "del" | "delpaths" | "setpath");
         if on_record && matches!(name, "recurse" | "walk") {
             self.members.insert("value".to_owned());
         }

@@ -20,6 +20,9 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
 
+/// The code of the failure for a `--jq` that edits records. `--on-error` does not apply to it.
+const JQ_EDITS: &str = "jq_edits_record";
+
 #[derive(clap::Args)]
 pub struct FilterArgs {
     /// Start offset, @TIME or range [default: start]
@@ -36,7 +39,7 @@ pub struct FilterArgs {
     /// Select the records for which EXPR is true
     ///
     /// The input is the same as for 'klog consume --jq'. A record is selected if a result is
-    /// neither false nor null. It is never changed.
+    /// neither false nor null. It is never changed, so an edited record as a result is an error.
     #[arg(long, value_name = "EXPR")]
     jq: Option<String>,
     /// Decode records for --grep and --jq
@@ -160,7 +163,9 @@ impl Filter {
             None => self.matches(view, Embed::Value),
         };
         match matched {
-            Err(Failure { message, .. }) if self.on_error == OnError::Skip => {
+            Err(Failure { code, message, .. })
+                if self.on_error == OnError::Skip && code != JQ_EDITS =>
+            {
                 self.problem_counts.add(&[Problem { kind: ProblemKind::Skipped, message }]);
                 Ok(false)
             }
@@ -174,6 +179,17 @@ impl Filter {
         }
         let Some(jq) = &self.jq else { return Ok(true) };
         let results = jq.run(view, embed).map_err(|reason| jq_failure(view, reason))?;
+        if jq.has_edited(view, embed, &results) {
+            let message = format!(
+                "--jq edits the record at {}-{}, offset {}, but here it only selects: the record \
+                 would be written unchanged",
+                view.topic, view.partition, view.offset
+            );
+            return Err(Failure::failed(JQ_EDITS, message).hint(
+                "use a condition; to edit records, pipe 'klog consume -J --jq EXPR' into 'klog \
+                 produce -J'",
+            ));
+        }
         Ok(results.iter().any(JqResult::is_true))
     }
 }
