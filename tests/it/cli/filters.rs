@@ -1,7 +1,8 @@
 //! A filter gives the right records or an error.
 
-use crate::support::Node;
-use crate::support::cli::{ok_words, run_words};
+use crate::support::cli::{check, ok_words, run_words};
+use crate::support::consume_process::ConsumeProcess;
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 #[test]
 fn copy_and_redrive_reject_an_expression_that_edits() {
@@ -30,4 +31,38 @@ fn copy_and_redrive_reject_an_expression_that_edits() {
         ok_words(&node, &format!("{copy} --jq {code}"), "");
     }
     assert_eq!(ok_words(&node, "consume to -e", ""), record.repeat(selecting.len()));
+}
+
+#[test]
+fn scanning_is_not_idle_time() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 2", "");
+    ok_words(&node, "produce t -p 0", "0\n");
+    ok_words(&node, "produce t -p 1", "1\n");
+
+    // The other partition takes longer than the timeout, and is the first in one of the runs.
+    let slow = "now as $start | 0 | until(now - $start > 2.2; .) | empty";
+    for wanted in 0..2 {
+        let code = format!("if .value == {wanted} then .value else {slow} end");
+        let arguments = ["consume", "t", "-c", "1", "--timeout", "2s", "--jq", &code];
+        let expected = format!("{wanted}\n");
+        check(&node, &arguments, &expected);
+        let group = format!("g{wanted}");
+        let exec = ["-g", &group, "-o", "start", "--exec", "cat"];
+        check(&node, &[&arguments[..], &exec].concat(), &expected);
+    }
+}
+
+#[test]
+fn new_records_that_a_filter_drops_do_not_prevent_the_timeout() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "old\n");
+    let mut consumer = ConsumeProcess::start(&node, &["t", "--grep", "v:old", "--timeout", "2s"]);
+    consumer.expect("old");
+    until("the consumer times out", TEST_TIMEOUT, || {
+        ok_words(&node, "produce t", "new\n");
+        consumer.child.try_wait().unwrap()
+    });
+    let (code, rest, stderr) = consumer.wait();
+    assert_eq!((code, rest.as_str()), (Some(0), ""), "{stderr}");
 }

@@ -209,7 +209,8 @@ pub struct ConsumeArgs {
     ///
     /// Fails if -e, -c or the end of a range was not reached. With -g, the timer starts once the
     /// group has assigned partitions, and the command fails if no assignment arrives within
-    /// default.api.timeout.ms plus this time.
+    /// default.api.timeout.ms plus this time. Searching the records that existed at the start is
+    /// not idle time.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     pub timeout: Option<Duration>,
 }

@@ -49,6 +49,13 @@ impl WaitState {
         }
     }
 
+    /// Takes a scan that began at `started` out of the idle time. The timer does not restart,
+    /// because the first record of each partition that was empty would prolong the run.
+    pub fn exclude_scan(&mut self, started: Instant) {
+        self.last_record += started.elapsed();
+        self.last_fetch = Instant::now();
+    }
+
     pub fn has_timed_out(&self, options: &Options) -> bool {
         options.timeout.is_some_and(|timeout| self.last_record.elapsed() >= timeout)
     }
@@ -101,9 +108,13 @@ impl Reader<'_> {
                 None => self.on_empty_poll(options, plan, has_waited, &mut waits).await?,
                 Some(event) => {
                     let restarts_timeout = self.observe(&event, &mut waits);
+                    let is_catching_up = self.is_catching_up(&event);
+                    let started = Instant::now();
                     let count_reached = self.on_event(event, options, plan).await?;
                     if restarts_timeout {
                         waits.last_record = Instant::now();
+                    } else if is_catching_up {
+                        waits.exclude_scan(started);
                     }
                     count_reached
                 }
@@ -169,6 +180,19 @@ impl Reader<'_> {
             | Event::TopicRecreated(_)
             | Event::Failed { .. } => false,
         }
+    }
+
+    /// Returns whether the event is a fetch that arrived before every partition had reached the end
+    /// offset of its first fetch. Call it after [`Reader::observe`].
+    pub(super) fn is_catching_up(&self, event: &Event) -> bool {
+        let Event::Records(fetched) = event else { return false };
+        let first_end = self.first_ends.get(fetched.tp());
+        first_end.is_some_and(|end| fetched.from_offset() < *end) || self.is_before_first_ends()
+    }
+
+    fn is_before_first_ends(&self) -> bool {
+        let mut first_ends = self.first_ends.iter();
+        first_ends.any(|(tp, end)| self.consumer.position(tp).is_some_and(|at| at < *end))
     }
 
     /// Flushes the output and reports unreachable brokers. Returns whether `-c` is reached.
@@ -295,10 +319,7 @@ impl Reader<'_> {
     fn show_search_progress(&mut self, fetched: &Fetched, plan: &Plan) -> anyhow::Result<()> {
         self.flush_stdout(FlushUntil::Written)?;
         self.search.add(fetched, plan.end(fetched.tp()));
-        let mut first_ends = self.first_ends.iter();
-        let is_behind =
-            first_ends.any(|(tp, end)| self.consumer.position(tp).is_some_and(|at| at < *end));
-        if plan.has_end() || is_behind {
+        if plan.has_end() || self.is_before_first_ends() {
             self.search.show();
         } else {
             self.search.hide();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use klog::client::{Cluster, Fetched, Isolation};
 use klog::internal::tools::offsets::Watermarks;
@@ -97,16 +97,17 @@ impl Reader<'_> {
     ) -> anyhow::Result<()> {
         let mut requested: BTreeSet<_> = ranges.keys().cloned().collect();
         let mut reader = RangeReader::start(&mut self.consumer, ranges).await?;
-        let mut last_event = Instant::now();
+        // Only waiting counts towards `--timeout`, and not the time that filters take.
+        let mut idle_for = Duration::ZERO;
         while !reader.is_done() {
+            let poll_started = Instant::now();
             let event = tokio::select! {
                 event = reader.next(&mut self.consumer, &self.out) => event?,
                 () = self.shutdown.wait() => return Err(Interrupted.into()),
             };
             let Some(event) = event else {
-                if !reader.is_done()
-                    && options.timeout.is_some_and(|timeout| last_event.elapsed() >= timeout)
-                {
+                idle_for += poll_started.elapsed();
+                if !reader.is_done() && options.timeout.is_some_and(|timeout| idle_for >= timeout) {
                     // The newest records are unknown until every window is complete.
                     return Err(Failure::failed(
                         "timeout",
@@ -116,7 +117,7 @@ impl Reader<'_> {
                 }
                 continue;
             };
-            last_event = Instant::now();
+            idle_for = Duration::ZERO;
 
             let (tp, log_end) = match event {
                 RangeEvent::Records { fetched, end } => {

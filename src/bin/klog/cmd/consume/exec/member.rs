@@ -35,6 +35,8 @@ struct Member<'m, 'a> {
     plan: &'m mut Plan,
     processor: Processor<'m>,
     waits: WaitState,
+    /// Whether the queues may hold records that existed at the start.
+    is_catching_up: bool,
     /// The partitions that are paused because too much is queued.
     paused: BTreeSet<TopicPartition>,
     revocation: Option<Revocation>,
@@ -75,6 +77,7 @@ pub async fn run(
         plan,
         processor,
         waits: WaitState::new(),
+        is_catching_up: false,
         paused: BTreeSet::new(),
         revocation: None,
         stop: None,
@@ -93,7 +96,12 @@ impl Member<'_, '_> {
             }
             self.check_stop();
             self.kill_overdue();
+            let started = Instant::now();
             let wait = self.start_jobs();
+            if self.is_catching_up {
+                self.waits.exclude_scan(started);
+                self.is_catching_up = !self.processor.is_idle();
+            }
             self.update_positions();
 
             if self.processor.jobs.count() == 0
@@ -288,6 +296,7 @@ impl Member<'_, '_> {
             return Ok(());
         };
         let restarts_timeout = self.reader.observe(&event, &mut self.waits);
+        self.is_catching_up |= self.reader.is_catching_up(&event);
         self.on_event(event).await?;
         if restarts_timeout {
             self.waits.last_record = Instant::now();
