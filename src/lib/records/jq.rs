@@ -96,7 +96,7 @@ impl JqFilter {
     /// Returns whether the expression needs the content of `key` or `value`: it names that member,
     /// and does not also handle binary data by naming its `_b64` form.
     pub fn reads(&self, member: &str) -> bool {
-        self.outline.names(member) && !self.outline.names(&format!("{member}_b64"))
+        self.outline.names(member) && !self.outline.names_base64_of(member)
     }
 
     /// Returns the results for a record, or the message of a run-time error. No results means that

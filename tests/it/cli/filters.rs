@@ -66,3 +66,34 @@ fn new_records_that_a_filter_drops_do_not_prevent_the_timeout() {
     let (code, rest, stderr) = consumer.wait();
     assert_eq!((code, rest.as_str()), (Some(0), ""), "{stderr}");
 }
+
+#[test]
+fn a_binary_value_that_an_expression_reads_is_a_bad_record() {
+    let node = Node::start();
+    ok_words(&node, "produce t -J", "{\"key\":\"k\",\"value_b64\":\"/w==\"}\n");
+    ok_words(&node, "produce t -k k", "{\"n\":1}\n");
+    let cause = "offset 0: the value is not UTF-8";
+    for command in [
+        "consume t -e --jq select(.value.n==1)",
+        "consume t -e --jq del(.value.n)",
+        "consume t -e --jq try(.value.n)",
+        "topic copy t copied --jq .value.n==1",
+    ] {
+        let output = run_words(&node, command, "").assert_failure(1, &[cause]);
+        assert_eq!(output.stdout, "", "{command}");
+    }
+
+    for (flags, expected, notice) in [
+        (".value.n --on-error skip", "1\n", "skipped 1 record"),
+        (".value.n --on-error raw", "null\n1\n", "left 1 record undecoded"),
+        (".value_b64", "/w==\nnull\n", ""),
+        (".value_b64//.value.n", "/w==\n1\n", ""),
+        (".key", "k\nk\n", ""),
+    ] {
+        let output = run_words(&node, &format!("consume t -e --jq {flags}"), "").assert_success();
+        assert_eq!(output.stdout, expected, "{flags}");
+        assert!(output.stderr.contains(notice), "{flags}: {output:?}");
+    }
+    let dump = ok_words(&node, "consume t -c 1 -J", "");
+    assert_eq!(ok_words(&node, "consume t -c 1 -J --jq select(.key)", ""), dump);
+}

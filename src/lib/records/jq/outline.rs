@@ -34,6 +34,11 @@ impl Outline {
         self.members.contains(member)
     }
 
+    /// Returns whether the expression names `{member}_b64`.
+    pub fn names_base64_of(&self, member: &str) -> bool {
+        self.members.iter().any(|name| name.strip_suffix("_b64") == Some(member))
+    }
+
     /// Visits a term whose input is the record if `on_record` is set. Returns whether an output can
     /// be the record, edited or not.
     fn visit(&mut self, term: &Term<'_>, on_record: bool) -> bool {

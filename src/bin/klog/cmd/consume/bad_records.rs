@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use klog::internal::records::jq::JqFilter;
 use klog::internal::records::record::RecordView;
 
 use crate::error::Failure;
@@ -100,6 +101,32 @@ impl ProblemKind {
             ProblemKind::TrailingBytes => format!("{records} had bytes after the payload"),
         }
     }
+}
+
+/// Checks that the key and the value are UTF-8 if `jq` reads them, because it would see null. The
+/// error is for the caller to skip or report. `--on-error raw` adds a problem instead.
+pub fn check_readable(
+    jq: &JqFilter,
+    view: &RecordView<'_>,
+    on_error: OnError,
+    problems: &mut Vec<Problem>,
+) -> Result<(), Failure> {
+    for (part, bytes) in [("key", view.key), ("value", view.value)] {
+        if !jq.reads(part) || bytes.is_none_or(|bytes| str::from_utf8(bytes).is_ok()) {
+            continue;
+        }
+        let message = format!(
+            "--jq failed at {}-{}, offset {}: the {part} is not UTF-8",
+            view.topic, view.partition, view.offset
+        );
+        if on_error != OnError::Raw {
+            return Err(Failure::failed("jq_failed", message).hint(format!(
+                "decode it with -s, read .{part}_b64, or skip such records with --on-error skip"
+            )));
+        }
+        problems.push(Problem { kind: ProblemKind::NotDecoded, message });
+    }
+    Ok(())
 }
 
 /// Returns the failure of `--jq` on a record.

@@ -14,7 +14,7 @@ use klog::internal::records::terminal::Rendering;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
-use super::bad_records::{OnError, Problem, ProblemKind, jq_failure};
+use super::bad_records::{OnError, Problem, ProblemKind, check_readable, jq_failure};
 use super::decoding::{DecodingOptions, RecordDecoder};
 use super::options::{Layout, Options};
 use crate::error::Failure;
@@ -209,6 +209,9 @@ impl<'a> Printer<'a> {
             if !printer.passes_grep(view) {
                 return Ok(false);
             }
+            if let Some(jq) = &options.jq {
+                check_readable(jq, view, options.on_error, &mut printer.problems)?;
+            }
             if prints_stored && decoded.is_none() {
                 let stored = RecordView { index: view.index, ..*stored };
                 return f(printer, &stored, options.embed, None);
@@ -331,7 +334,8 @@ impl<'a> Printer<'a> {
                     return Ok(Some(f(self, &view, embed, None)));
                 };
                 let result = decoder.decode(&view, embed, |view, embed| f(self, view, embed, None));
-                self.problems.append(&mut decoder.problems);
+                // A failure to decode comes first, because it is the cause of any other problem.
+                self.problems.splice(..0, decoder.problems.drain(..));
                 self.decoder = Some(decoder);
                 result
             }

@@ -14,7 +14,9 @@ use serde_json::json;
 use siphasher::sip::SipHasher;
 
 use crate::args;
-use crate::cmd::consume::bad_records::{OnError, Problem, ProblemCounts, ProblemKind, jq_failure};
+use crate::cmd::consume::bad_records::{
+    OnError, Problem, ProblemCounts, ProblemKind, check_readable, jq_failure,
+};
 use crate::cmd::consume::decoding::{DecodingFlags, DecodingOptions, Needs, RecordDecoder, greps};
 use crate::context::Context;
 use crate::error::Failure;
@@ -153,15 +155,19 @@ impl Filter {
         decoder: Option<&mut RecordDecoder<'_>>,
         view: &RecordView<'_>,
     ) -> Result<bool, Failure> {
+        let mut problems = Vec::new();
         let matched = match decoder {
             Some(decoder) => {
-                let matched =
-                    decoder.decode(view, Embed::Value, |view, embed| self.matches(view, embed))?;
-                self.problem_counts.add(&decoder.problems);
+                let matched = decoder.decode(view, Embed::Value, |view, embed| {
+                    self.matches(view, embed, &mut problems)
+                })?;
+                // A failure to decode comes first, because it is the cause of any other problem.
+                problems.splice(..0, decoder.problems.drain(..));
                 matched.unwrap_or(Ok(false))
             }
-            None => self.matches(view, Embed::Value),
+            None => self.matches(view, Embed::Value, &mut problems),
         };
+        self.problem_counts.add(&problems);
         match matched {
             Err(Failure { code, message, .. })
                 if self.on_error == OnError::Skip && code != JQ_EDITS =>
@@ -173,11 +179,17 @@ impl Filter {
         }
     }
 
-    fn matches(&self, view: &RecordView<'_>, embed: Embed) -> Result<bool, Failure> {
+    fn matches(
+        &self,
+        view: &RecordView<'_>,
+        embed: Embed,
+        problems: &mut Vec<Problem>,
+    ) -> Result<bool, Failure> {
         if !self.grep.iter().all(|grep| grep.matches(view)) {
             return Ok(false);
         }
         let Some(jq) = &self.jq else { return Ok(true) };
+        check_readable(jq, view, self.on_error, problems)?;
         let results = jq.run(view, embed).map_err(|reason| jq_failure(view, reason))?;
         if jq.has_edited(view, embed, &results) {
             let message = format!(
