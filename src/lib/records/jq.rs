@@ -93,6 +93,11 @@ impl JqFilter {
         self.needed_for_results.of_member(member.as_bytes()).is_some()
     }
 
+    /// Returns whether this member of the input can decide if a record is selected.
+    pub fn may_select_by(&self, member: &str) -> bool {
+        self.needed_to_decide.of_member(member.as_bytes()).is_some()
+    }
+
     /// Returns whether the expression needs the content of `key` or `value`: it names that member,
     /// and does not also handle binary data by naming its `_b64` form.
     pub fn reads(&self, member: &str) -> bool {

@@ -124,6 +124,13 @@ fn filters_and_csv_decode_in_a_pipe() {
     // The key looks like the unknown schema id 7, which matters only to a filter that reads it.
     ok(&node, &["produce", "odd", "-K", ":"], b"\0\0\0\0\x07k:v\n");
     assert_eq!(stdout(r#"consume odd -e --jq select(.value=="v")|del(.headers)|.offset"#), "0\n");
+    // This key also has a known schema id, and a valid payload.
+    ok(&node, &["produce", "number", "-K", ":"], b"\0\0\0\0\x01\0:v\n");
+    let masked = stdout("consume number -e --jq del(.headers)");
+    assert!(masked.contains(r#""key":"\u0000\u0000\u0000\u0000\u0001\u0000""#), "{masked}");
+    let by_offset =
+        format!("topic copy t all --jq select(.offset>=0) --registry {}", broken_registry());
+    run_words(&node, &by_offset, "").assert_success();
     run("consume odd -e --grep k:x").assert_failure(1, &["cannot decode the key"]);
     run_words(&node, &format!("consume t -e {select} --registry {}", broken_registry()), "")
         .assert_failure(1, &["cannot decode the value"]);

@@ -55,18 +55,21 @@ pub struct Needs {
 }
 
 impl Needs {
-    /// Returns the needs of `--grep` and `--jq`.
+    /// Returns what `--grep` and `--jq` need to select records.
+    ///
+    /// A key is decoded only if a filter names it, because a big-endian number can look like a
+    /// schema id and would come out as another topic's record.
     pub fn of_filters(grep: &[String], jq: Option<&JqFilter>) -> Needs {
-        let need = |prefix: &str, member: &str| {
-            if greps(grep, prefix) || jq.is_some_and(|jq| jq.reads(member)) {
-                Need::Read
-            } else if jq.is_some_and(|jq| jq.may_use(member)) {
-                Need::Passed
-            } else {
-                Need::Unused
-            }
+        let reads = |prefix, member| greps(grep, prefix) || jq.is_some_and(|jq| jq.reads(member));
+        let key = if reads("k:", "key") { Need::Read } else { Need::Unused };
+        let value = if reads("v:", "value") {
+            Need::Read
+        } else if jq.is_some_and(|jq| jq.may_select_by("value")) {
+            Need::Passed
+        } else {
+            Need::Unused
         };
-        Needs { key: need("k:", "key"), value: need("v:", "value") }
+        Needs { key, value }
     }
 
     fn raise(&mut self, other: Needs) {
@@ -130,15 +133,15 @@ impl DecodingOptions {
         // A command or a share group must not get a record whose decoding failed with a warning.
         let is_displayed =
             std::io::stdout().is_terminal() && args.exec.is_none() && args.share.is_none();
+        let key = if is_displayed && uses_key(args, out) { Need::Displayed } else { Need::Unused };
         match (jq, args.output) {
-            (Some(_), _) => {}
-            (None, Some(OutputType::Csv)) => {
-                needs.raise(Needs { key: Need::Passed, value: Need::Read });
+            (Some(jq), _) => {
+                let key = if jq.may_use("key") { key } else { Need::Unused };
+                let value = if jq.may_use("value") { Need::Passed } else { Need::Unused };
+                needs.raise(Needs { key, value });
             }
-            (None, _) if is_displayed => {
-                let key = if uses_key(args, out) { Need::Displayed } else { Need::Unused };
-                needs.raise(Needs { key, value: Need::Displayed });
-            }
+            (None, Some(OutputType::Csv)) => needs.raise(Needs { key, value: Need::Read }),
+            (None, _) if is_displayed => needs.raise(Needs { key, value: Need::Displayed }),
             (None, _) => only_selects = true,
         }
         let options = DecodingOptions::automatic(flags, needs, is_structured, ctx)?;
