@@ -746,6 +746,10 @@ pub mod tools {
             };
         }
 
+        pub mod progress {
+            pub use crate::tools::copy::progress::{Entries, ProgressStore, is_fenced};
+        }
+
         pub mod redrive {
             pub use crate::tools::copy::redrive::{
                 Redrive, RedriveCount, RedriveOutcome, RedriveParams, binary_number,

@@ -6,6 +6,9 @@ use crate::types::TopicName;
 /// The start of the name of the ledger topic of every redrive.
 pub const LEDGER_PREFIX: &str = "__klog-redrive-";
 
+/// The start of the name of the topic with the progress of a transactional id.
+pub const PROGRESS_PREFIX: &str = "__klog-progress-";
+
 /// The default topic of a schema registry.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 
@@ -16,6 +19,11 @@ pub fn dependents(topic: &TopicName) -> Option<String> {
             "the progress of 'klog topic redrive {letters}', which sends all dead letters again \
              without it"
         ),
+        None if topic.as_str().starts_with(PROGRESS_PREFIX) => {
+            "the progress of a transactional copy or of followed files, which cannot resume \
+             without it"
+                .to_owned()
+        }
         None if topic.as_str() == SCHEMAS_TOPIC => {
             "the schemas of the schema registry, without which records cannot be decoded".to_owned()
         }

@@ -5,6 +5,7 @@
 mod burst;
 mod group;
 pub mod mirror;
+pub mod progress;
 pub mod redrive;
 pub mod resume;
 mod schema_ids;

@@ -4,14 +4,14 @@
 //! `TOPIC_ID:PARTITION:FIRST_OFFSET`, and its value lists all ranges of the block that have been
 //! sent, as `START:END,…`. A value only grows, so compaction loses nothing.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::{cannot_redrive, read_records};
-use crate::client::{ClientError, ErrorCode, Isolation, NewTopic, TopicInfo};
+use crate::client::{Isolation, TopicInfo};
 use crate::records::error::Context as _;
 use crate::records::text::list_of;
 use crate::tools::admin::state_topics::LEDGER_PREFIX;
+use crate::tools::copy::progress::{create_compacted, topic_exists};
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition};
@@ -52,10 +52,8 @@ impl Ledger {
 
     /// Returns whether the ledger topic exists.
     pub fn exists(&self, endpoint: Endpoint<'_>) -> Result<bool, ToolError> {
-        match endpoint.wait(endpoint.client.refresh_topic(&self.tp.topic, false)) {
-            Err(ClientError::UnknownTopic { .. }) => Ok(false),
-            found => found.map(|_| true).context("cannot look up which records were already sent"),
-        }
+        topic_exists(endpoint, &self.tp.topic)
+            .context("cannot look up which records were already sent")
     }
 
     /// Creates the ledger topic if it is missing, with the replication factor of the dead-letter
@@ -65,25 +63,9 @@ impl Ledger {
             return Ok(());
         }
         let replicas = source.partitions.iter().map(|partition| partition.replicas.len()).min();
-        let new = NewTopic {
-            name: self.tp.topic.to_string(),
-            partitions: Some(1),
-            replicas: replicas
-                .and_then(|count| i16::try_from(count).ok())
-                .filter(|count| *count > 0),
-            configs: BTreeMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]),
-            ..NewTopic::default()
-        };
-        let outcomes = endpoint.wait(endpoint.client.admin().create_topics(&[new], false))?;
-        for (_, outcome) in outcomes {
-            if outcome.as_ref().err().and_then(ClientError::code)
-                != Some(ErrorCode::TopicAlreadyExists)
-            {
-                outcome.context("cannot create the topic that records which records were sent")?;
-            }
-        }
-        endpoint.wait(endpoint.client.wait_for_topic(&self.tp.topic, 1))?;
-        Ok(())
+        let replicas = replicas.and_then(|count| i16::try_from(count).ok());
+        create_compacted(endpoint, &self.tp.topic, replicas.filter(|count| *count > 0))
+            .context("cannot create the topic that records which records were sent")
     }
 
     /// Reads the committed records before `end`, or else before the last stable offset.

@@ -13,13 +13,12 @@ mod send;
 mod target;
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
 
-use crate::client::{Consumer, ConsumerRecord, Fetched, Isolation, TopicInfo};
+use crate::client::TopicInfo;
 use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
-use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
-use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind, offsets};
+use crate::tools::read::blocking::{read_fetches, read_records};
+use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 pub use headers::binary_number;
 pub(crate) use headers::{ErrorHeaders, is_error_header};
@@ -187,62 +186,4 @@ fn at_record(error: ToolError, tp: &TopicPartition, offset: Offset) -> ToolError
 
 fn index_of(tp: &TopicPartition) -> usize {
     tp.partition.get().unsigned_abs() as usize
-}
-
-type RecordVisitor<'a> = dyn FnMut(&Fetched, &ConsumerRecord<'_>) -> Result<(), ToolError> + 'a;
-/// Receives a fetch and the end of its range.
-type FetchVisitor<'a> = dyn FnMut(&Fetched, Offset) -> Result<(), ToolError> + 'a;
-
-/// Visits the records of the ranges until `visit` fails.
-fn read_records(
-    endpoint: Endpoint<'_>,
-    ranges: Ranges,
-    isolation: Isolation,
-    reporter: &dyn Reporter,
-    visit: &mut RecordVisitor<'_>,
-) -> Result<(), ToolError> {
-    let mut consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
-    read_fetches(endpoint, &mut consumer, ranges, reporter, &mut |fetched, end| {
-        offsets::warn_discontinuity(reporter, fetched, Some(end));
-        let flow = fetched.for_each(|record| {
-            if record.offset >= end {
-                return ControlFlow::Break(Ok(()));
-            }
-            match visit(fetched, record) {
-                Ok(()) => ControlFlow::Continue(()),
-                Err(error) => ControlFlow::Break(Err(error)),
-            }
-        })?;
-        flow.break_value().unwrap_or(Ok(()))
-    })
-}
-
-/// Fails after a truncation, because offsets then no longer identify the same records.
-fn read_fetches(
-    endpoint: Endpoint<'_>,
-    consumer: &mut Consumer,
-    ranges: Ranges,
-    reporter: &dyn Reporter,
-    visit: &mut FetchVisitor<'_>,
-) -> Result<(), ToolError> {
-    let truncated = |tp: &TopicPartition| {
-        ToolError::new(
-            ToolErrorKind::SourceTruncated,
-            format!("{tp} was truncated while it was read"),
-        )
-        .hint("run the command again")
-    };
-    let mut reader = endpoint.wait(RangeReader::start(consumer, ranges))?;
-    while !reader.is_done() {
-        match endpoint.wait(reader.next(consumer, reporter))? {
-            Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
-                return Err(truncated(fetched.tp()));
-            }
-            Some(RangeEvent::Records { fetched, end }) => visit(&fetched, end)?,
-            Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp)),
-            Some(RangeEvent::Failed { error, was_finished: false, .. }) => return Err(error.into()),
-            Some(RangeEvent::Failed { was_finished: true, .. }) | None => {}
-        }
-    }
-    Ok(())
 }

@@ -12,9 +12,10 @@ use super::{
     remove_letters,
 };
 use crate::client::{
-    ClientError, ConsumerRecord, DeliveryReport, ErrorCode, NewRecord, Producer, TopicWriter,
+    ClientError, ConsumerRecord, DeliveryReport, NewRecord, Producer, TopicWriter,
 };
 use crate::records::text::count_of;
+use crate::tools::copy::progress::is_fenced;
 use crate::tools::copy::stall::StallMonitor;
 use crate::tools::copy::{Burst, COMMIT_INTERVAL, push};
 use crate::tools::read::range_reader::Ranges;
@@ -285,10 +286,4 @@ impl Run<'_> {
         self.began = Instant::now();
         Ok(())
     }
-}
-
-/// A partition leader reports a fenced producer with its own error code.
-fn is_fenced(error: &ClientError) -> bool {
-    matches!(error, ClientError::Fenced { .. })
-        || matches!(error.code(), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced))
 }
