@@ -133,8 +133,8 @@ pub mod config {
 #[cfg(feature = "console")]
 pub mod console {
     pub use crate::console::{
-        ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, browse,
-        run_jq_worker,
+        ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
+        browse, run_jq_worker,
     };
 
     pub mod sampler {

@@ -33,6 +33,10 @@ impl PageError {
         PageError::new(StatusCode::NOT_FOUND, "Not found", message)
     }
 
+    pub fn unauthorized(message: impl ToString) -> PageError {
+        PageError::new(StatusCode::UNAUTHORIZED, "Cannot sign in", message)
+    }
+
     pub fn forbidden(message: impl ToString) -> PageError {
         PageError::new(StatusCode::FORBIDDEN, "Not allowed", message)
     }

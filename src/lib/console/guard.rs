@@ -1,5 +1,5 @@
-//! Runs before routing: removes a path prefix, and checks Host, Origin, the token and read-only
-//! mode. Adds headers to every response.
+//! Runs before routing: removes a path prefix, and checks Host, Origin, the credentials and
+//! read-only mode. Adds headers to every response.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,16 +7,14 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::HeaderValue;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use subtle::ConstantTimeEq;
 
 use super::error::{PageError, Result};
+use super::login::Gate;
 use super::request::{header_text, root_of};
-use super::{Console, ConsoleConfig, PublicUrl, pages, render};
+use super::{ConsoleConfig, PublicUrl, pages, render};
 
 const RESPONSE_HEADERS: [(&str, &str); 7] = [
     (
@@ -38,41 +36,18 @@ pub struct Guard {
     is_loopback: bool,
     public_url: Option<PublicUrl>,
     read_only: bool,
-    token: Option<String>,
-    /// Cookies ignore ports, so the name includes the port to let several consoles share a host.
-    cookie_prefix: String,
-    is_https: bool,
+    pub gate: Gate,
 }
 
 impl Guard {
-    pub fn new(address: SocketAddr, config: &ConsoleConfig) -> io::Result<Guard> {
-        let security = &config.client.security;
-        let has_credentials = security.login
-            || security.own.source.is_some()
-            || security.own.key.is_some()
-            || config.registry.as_ref().is_some_and(|registry| registry.has_credentials());
+    pub fn new(address: SocketAddr, config: ConsoleConfig) -> io::Result<Guard> {
         let is_loopback = address.ip().is_loopback() && config.public_url.is_none();
-        let mut token = config.token.clone();
-        if token.is_none() && (has_credentials || !is_loopback) {
-            let mut random = [0; 24];
-            getrandom::fill(&mut random).map_err(|error| io::Error::other(error.to_string()))?;
-            token = Some(URL_SAFE_NO_PAD.encode(random));
-        }
         Ok(Guard {
             is_loopback,
-            is_https: config
-                .public_url
-                .as_ref()
-                .map_or(config.tls.is_some(), |url| url.origin.starts_with("https:")),
             public_url: config.public_url.clone(),
             read_only: config.read_only,
-            token,
-            cookie_prefix: format!("klog_console_{}=", address.port()),
+            gate: Gate::new(address, config, is_loopback)?,
         })
-    }
-
-    pub fn token(&self) -> Option<&str> {
-        self.token.as_deref()
     }
 
     /// Returns the path prefix, which is empty by default.
@@ -96,74 +71,38 @@ impl Guard {
         None
     }
 
-    /// Returns `None` to admit the request, or a redirect, such as the one that exchanges a token
-    /// in the URL for a cookie.
-    fn check(&self, request: &mut Request) -> Result<Option<Response>> {
-        if let Some(redirect) = self.remove_prefix(request) {
-            return Ok(Some(redirect));
+    async fn serve(&self, mut request: Request, next: Next) -> Response {
+        if let Some(redirect) = self.remove_prefix(&mut request) {
+            return redirect;
         }
-        self.check_source(request)?;
-        if let Some(token) = self.token()
-            && !pages::is_static_file(request.uri().path())
-            && let Some(redirect) = self.check_token(request, token)?
-        {
-            return Ok(Some(redirect));
+        let path = request.uri().path().to_owned();
+        if let Err(error) = self.check_source(&request) {
+            return render::rejection(&path, request.headers(), &error, None);
+        }
+        if pages::is_static_file(&path) {
+            return next.run(request).await;
+        }
+        if self.gate.is_endpoint(&path) {
+            return self.gate.serve_endpoint(request).await;
+        }
+
+        let headers = request.headers().clone();
+        let Some(caller) = self.gate.authenticate(&headers).await else {
+            return self.gate.ask_for_credentials(&path, &headers);
+        };
+        if let Some(redirect) = without_token(&request) {
+            return redirect;
         }
         if self.read_only && !request.method().is_safe() {
-            return Err(PageError::forbidden("this console is read-only"));
+            let error = PageError::forbidden("this console is read-only");
+            return render::rejection(&path, &headers, &error, None);
         }
-        Ok(None)
-    }
-
-    /// Fails unless the request has the token. For a token in the URL, returns the redirect that
-    /// sets the cookie.
-    fn check_token(&self, request: &Request, token: &str) -> Result<Option<Response>> {
-        let path = request.uri().path();
-        let is_valid = |given: Option<&str>| {
-            given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into())
-        };
-        let query = request.uri().query().unwrap_or_default().split('&');
-        if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
-            let rest =
-                query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
-            let location =
-                format!("{}{}?{rest}", root_of(path), path.trim_start_matches(['/', '\\']));
-            let secure = if self.is_https { "; Secure" } else { "" };
-            let cookie = format!(
-                "{}{token}; Path={}/; HttpOnly; SameSite=Lax{secure}",
-                self.cookie_prefix,
-                self.prefix()
-            );
-            return Ok(Some(
-                ([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?')))
-                    .into_response(),
-            ));
-        }
-
-        let [cookies, authorization] = ["cookie", "authorization"]
-            .map(|name| header_text(request.headers(), name).unwrap_or_default());
-        let has_cookie = cookies
-            .split(';')
-            .any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
-        // The scheme is case-insensitive (RFC 9110, section 11.1).
-        let bearer = authorization
-            .split_once(' ')
-            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        if !has_cookie && !is_valid(bearer.map(|(_, given)| given.trim())) {
-            let message = "Open the URL that 'klog console' printed when it started, or enter \
-                 the token from that URL.";
-            return Err(PageError::new(
-                StatusCode::UNAUTHORIZED,
-                "A valid token is required",
-                message,
-            ));
-        }
-        Ok(None)
+        caller.serve(request, next).await
     }
 
     fn check_source(&self, request: &Request) -> Result<()> {
         let get = |name| header_text(request.headers(), name);
-        // On other addresses any name may lead here, and the token defeats DNS rebinding.
+        // On other addresses any name may lead here, and authentication defeats DNS rebinding.
         if self.is_loopback && !crate::net::http_server::is_local_host(request.headers()) {
             let message = "unexpected Host header: open the console as localhost or by its IP \
                  address, or start it with its public URL";
@@ -196,23 +135,29 @@ impl Guard {
     }
 }
 
-/// Returns the console's pages behind the guard.
-pub(super) fn guarded_pages(console: Arc<Console>) -> Router {
-    let guard = axum::middleware::from_fn_with_state(Arc::clone(&console), middleware);
-    // A router's layers run after its routing, and the guard may change the path.
-    Router::new().fallback_service(pages::router(console)).layer(guard)
+/// Returns a redirect that takes the token out of the address bar of a browser that is already
+/// authenticated. For any other, `assets/login.js` does that.
+fn without_token(request: &Request) -> Option<Response> {
+    let pairs = request.uri().query()?.split('&');
+    let (tokens, rest): (Vec<_>, Vec<_>) = pairs.partition(|pair| pair.starts_with("token="));
+    if tokens.is_empty() {
+        return None;
+    }
+    let path = request.uri().path();
+    let relative = path.trim_start_matches(['/', '\\']);
+    let location = format!("{}{relative}?{}", root_of(path), rest.join("&"));
+    Some(Redirect::to(location.trim_end_matches('?')).into_response())
 }
 
-async fn middleware(
-    State(console): State<Arc<Console>>,
-    mut request: Request,
-    next: Next,
-) -> Response {
-    let mut response = match console.guard.check(&mut request) {
-        Ok(None) => next.run(request).await,
-        Ok(Some(redirect)) => redirect,
-        Err(error) => render::rejection(request.uri().path(), request.headers(), &error),
-    };
+/// Returns the console's pages behind the guard.
+pub(super) fn guarded_pages(guard: Guard) -> Router {
+    let guard = axum::middleware::from_fn_with_state(Arc::new(guard), middleware);
+    // A router's layers run after its routing, and the guard may change the path.
+    Router::new().fallback_service(pages::router()).layer(guard)
+}
+
+async fn middleware(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+    let mut response = guard.serve(request, next).await;
     for (name, value) in RESPONSE_HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }

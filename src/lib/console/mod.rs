@@ -6,6 +6,7 @@ mod command;
 mod error;
 mod guard;
 mod history;
+mod login;
 mod pages;
 mod payload;
 mod public_url;
@@ -19,6 +20,7 @@ mod topology;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -33,6 +35,7 @@ use crate::os::Acceptor;
 use crate::registry::RegistryClient;
 use guard::Guard;
 use history::History;
+pub use login::LoginConfigError;
 pub use public_url::PublicUrl;
 pub use scan::browse;
 pub use scan::jq::{JQ_WORKER_NAME, run_jq_worker};
@@ -43,6 +46,7 @@ pub const TOKEN_VARIABLE: &str = "KLOG_CONSOLE_TOKEN";
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the console connects to, and what it allows.
+#[derive(Clone)]
 pub struct ConsoleConfig {
     /// The client config. Its timeouts bound how long a page waits for the brokers.
     pub client: ClientConfig,
@@ -59,6 +63,9 @@ pub struct ConsoleConfig {
     /// The access token, which must be URL-safe. If it is `None` and a token is required, one is
     /// generated.
     pub token: Option<String>,
+    /// If set, each user signs in with their own SASL credentials, for at most this long. Neither
+    /// the token nor the credentials of `client` and `registry` are then used.
+    pub session_lifetime: Option<Duration>,
     /// The klog binary, which runs jq workers and node actions.
     pub program: PathBuf,
     /// The quoted flags that select these brokers in a displayed command.
@@ -71,24 +78,26 @@ pub struct ConsoleConfig {
 pub struct ConsoleServer {
     listener: Acceptor,
     address: SocketAddr,
-    console: Arc<Console>,
+    tls: Option<ServerTls>,
+    public_url: Option<PublicUrl>,
+    guard: Guard,
 }
 
 impl ConsoleServer {
-    /// Prepares the console. It connects to the brokers only when a page needs them.
+    /// Prepares the console. It connects to the brokers only when a page needs them. `config` must
+    /// have passed [`ConsoleConfig::check_login`].
     pub fn new(listener: Acceptor, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
         scan::configure_client(&mut config.client);
         crate::os::keep_heaps_small();
 
         let address = listener.address();
-        let console = Console {
-            guard: Guard::new(address, &config)?,
-            config,
-            client: OnceLock::new(),
-            history: History::default(),
-            scans: Arc::new(Semaphore::new(scan::SCANS_MAX)),
-        };
-        Ok(ConsoleServer { listener, address, console: Arc::new(console) })
+        Ok(ConsoleServer {
+            listener,
+            address,
+            tls: config.tls.clone(),
+            public_url: config.public_url.clone(),
+            guard: Guard::new(address, config)?,
+        })
     }
 
     /// Returns the URL to open, including the token if one is required.
@@ -98,16 +107,14 @@ impl ConsoleServer {
         } else {
             self.address.to_string()
         };
-        let scheme = ServerTls::scheme(self.console.config.tls.as_ref());
+        let scheme = ServerTls::scheme(self.tls.as_ref());
         let base = self
-            .console
-            .config
             .public_url
             .as_ref()
             .map_or_else(|| format!("{scheme}://{host}"), PublicUrl::to_string);
         format!(
             "{base}/{}",
-            self.console.guard.token().map(|token| format!("?token={token}")).unwrap_or_default()
+            self.guard.gate.token().map(|token| format!("?token={token}")).unwrap_or_default()
         )
     }
 
@@ -118,28 +125,54 @@ impl ConsoleServer {
 
     /// Serves requests until `stop` completes.
     pub async fn serve(self, stop: BoxFuture<'_, ()>) {
-        let sampler = tokio::spawn(history::sample_while_viewed(Arc::clone(&self.console)).boxed());
-        crate::net::http_server::serve(
-            self.listener,
-            self.console.config.tls.clone(),
-            guard::guarded_pages(self.console),
-            stop,
-        )
-        .await;
-        sampler.abort();
+        let shared = self.guard.gate.shared_console().cloned();
+        let sampler =
+            shared.map(|console| tokio::spawn(history::sample_while_viewed(console).boxed()));
+        let pages = guard::guarded_pages(self.guard);
+        crate::net::http_server::serve(self.listener, self.tls, pages, stop).await;
+        if let Some(sampler) = sampler {
+            sampler.abort();
+        }
     }
 }
 
-/// The state that all requests share.
+/// All state behind the pages. If users sign in, each session has its own, so that nothing can
+/// cross between them.
 struct Console {
     config: ConsoleConfig,
-    guard: Guard,
+    /// Whether the brokers last reported that the signed-in user may alter the cluster.
+    may_alter_cluster: AtomicBool,
     client: OnceLock<Client>,
     history: History,
     scans: Arc<Semaphore>,
 }
 
 impl Console {
+    fn new(config: ConsoleConfig) -> Console {
+        Console {
+            config,
+            may_alter_cluster: AtomicBool::new(false),
+            client: OnceLock::new(),
+            history: History::default(),
+            scans: Arc::new(Semaphore::new(scan::SCANS_MAX)),
+        }
+    }
+
+    /// Returns the name of the user who is signed in.
+    fn user(&self) -> Option<&str> {
+        self.config.session_lifetime.map(|_| self.config.client.security.username.as_str())
+    }
+
+    /// Returns whether the ACLs allow seeing and changing the faults of a local cluster.
+    fn may_alter_cluster(&self) -> bool {
+        self.user().is_none() || self.may_alter_cluster.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether pages show the buttons that control nodes.
+    fn controls_nodes(&self) -> bool {
+        self.config.local.is_some() && !self.config.read_only && self.may_alter_cluster()
+    }
+
     /// Returns the shared client, for short requests.
     async fn client(&self) -> Result<&Client, ClientError> {
         if let Some(client) = self.client.get() {

@@ -1,9 +1,12 @@
 //! The URL under which a reverse proxy serves the console.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::str::FromStr;
 
 use axum::http::Uri;
+
+use super::request::LOGIN_ENDPOINTS;
 
 /// A scheme, a host and an optional path prefix.
 #[derive(Clone, Debug)]
@@ -12,6 +15,12 @@ pub struct PublicUrl {
     pub(super) origin: String,
     /// Empty, or a path without a trailing slash.
     pub(super) prefix: String,
+}
+
+impl PublicUrl {
+    pub(super) fn is_https(&self) -> bool {
+        self.origin.starts_with("https:")
+    }
 }
 
 impl FromStr for PublicUrl {
@@ -41,9 +50,9 @@ impl FromStr for PublicUrl {
 
         // A proxy may or may not remove the prefix, so the console's own paths must not start with
         // it.
-        if let Some(first) =
-            prefix.split('/').nth(1).filter(|first| super::pages::is_section(first))
-        {
+        let is_own =
+            |first: &&str| super::pages::is_section(first) || LOGIN_ENDPOINTS.contains(first);
+        if let Some(first) = prefix.split('/').nth(1).filter(is_own) {
             return Err(format!(
                 "the console itself uses the path /{first}: choose another prefix"
             ));
@@ -60,4 +69,13 @@ impl fmt::Display for PublicUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.origin, self.prefix)
     }
+}
+
+/// Returns whether a URL may lead to another machine.
+pub(super) fn is_remote(url: &str) -> bool {
+    let Ok(uri) = url.parse::<Uri>() else { return true };
+    let host = uri.host().unwrap_or_default().to_ascii_lowercase();
+    let is_loopback =
+        host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+    !is_loopback && host != "localhost" && !host.ends_with(".localhost")
 }

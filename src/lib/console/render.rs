@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{Html, IntoResponse, Response};
 use minijinja::{AutoEscape, Environment};
 use serde_json::{Value, json};
@@ -76,6 +76,8 @@ pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result
         "local": config.local.as_ref().map(|home| home.name()),
         "faults": super::topology::request_faults(&request.console),
         "brokers": config.client.bootstrap_servers,
+        "user": request.console.user(),
+        "controls_nodes": request.console.controls_nodes(),
         "writable": !config.read_only,
         "refresh_ms": request.console.history.period().as_millis() as u64,
         "version": env!("CARGO_PKG_VERSION"),
@@ -88,10 +90,16 @@ pub fn error(request: &PageRequest, headers: &HeaderMap, error: &PageError) -> R
 }
 
 /// Renders an error for a request that the guard rejected. It reveals nothing about the cluster.
-pub fn rejection(path: &str, headers: &HeaderMap, error: &PageError) -> Response {
+/// `form` names the credentials to ask for.
+pub fn rejection(
+    path: &str,
+    headers: &HeaderMap,
+    error: &PageError,
+    form: Option<&str>,
+) -> Response {
     let mut context = error.json();
     context["root"] = json!(root_of(path));
-    context["needs_token"] = json!(error.status == StatusCode::UNAUTHORIZED);
+    context["form"] = json!(form);
     error_response(headers, error, &|| Ok(Html(fragment("rejection", &context)?).into_response()))
 }
 

@@ -14,6 +14,9 @@ use super::command::CommandLine;
 use super::error::{PageError, Result};
 use crate::types::TopicName;
 
+/// The paths under the root at which a browser signs in, signs out and checks its session.
+pub const LOGIN_ENDPOINTS: [&str; 3] = ["login", "logout", "session"];
+
 type Params = Vec<(String, String)>;
 
 #[derive(Clone)]

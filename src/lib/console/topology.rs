@@ -55,6 +55,10 @@ pub fn local_state(console: &Console) -> Option<ClusterState> {
 
 /// Describes the request faults of a local cluster, including those that are used up.
 pub fn request_faults(console: &Console) -> Vec<Value> {
+    // A fault can name topics and groups that the user may not describe.
+    if !console.may_alter_cluster() {
+        return Vec::new();
+    }
     let faults = console.config.local.as_ref().and_then(|home| cluster::request_faults(home).ok());
     faults.iter().flatten().map(|fault| fault.to_json()).collect()
 }

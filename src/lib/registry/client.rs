@@ -14,7 +14,7 @@ use super::model::{
     integer, qualify, split_context, string,
 };
 use super::references;
-use crate::client::Password;
+use crate::client::{KeyStore, Password};
 use crate::net::http_client::{
     HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method,
 };
@@ -63,6 +63,16 @@ impl RegistryClient {
             cause: None,
         })?;
         Ok(RegistryClient(Arc::new(Shared { config, http, authorizer, cache: Mutex::default() })))
+    }
+
+    /// Returns a client of the same registry that authenticates only as this user. It shares no
+    /// connection or cached schema with this one.
+    pub fn for_user(&self, user: &str, password: &str) -> Result<RegistryClient> {
+        let mut config = self.0.config.clone();
+        config.set_basic_auth(user, password);
+        // A registry may take the principal from a client certificate.
+        config.client.security.own = KeyStore::default();
+        RegistryClient::new(config)
     }
 
     /// See [`RegistryConfig::url`].

@@ -7,7 +7,7 @@ import { deadLetter } from "./redrive.mjs";
 const WIDTHS = [1400, 420];
 
 /** Returns the elements that are wider than their box. Only the command and shortened text may be. */
-function overflowing() {
+export function overflowing() {
   const boxes = [document.documentElement, ...document.querySelectorAll(".sidebar, .card, .tabs, .fields, td, pre, .headers, .stats > div")];
   return boxes.filter((box) => box.scrollWidth > box.clientWidth + 1).map((box) => `${box.tagName}.${box.className}: ${box.textContent.trim().slice(0, 40)}`);
 }

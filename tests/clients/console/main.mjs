@@ -9,6 +9,7 @@ import { adminChecks } from "./admin.mjs";
 import { faultChecks } from "./faults.mjs";
 import { finish, start, startAuthorizingBroker, startConsole } from "./harness.mjs";
 import { layoutChecks } from "./layout.mjs";
+import { loginChecks } from "./login.mjs";
 import { proxyChecks } from "./proxy.mjs";
 import { recordChecks } from "./records.mjs";
 import { redriveChecks } from "./redrive.mjs";
@@ -35,6 +36,7 @@ if (isLocal) {
   const broker = await startAuthorizingBroker();
   server.authorizing = { ...broker, ...(await startConsole(["-b", broker.address])) };
   await accessChecks(server);
+  await loginChecks(server);
   await layoutChecks(server);
   await faultChecks(server);
 }

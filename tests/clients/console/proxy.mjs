@@ -65,9 +65,9 @@ export async function proxyChecks({ origin, prefix }) {
     const token = new URL(url).searchParams.get("token");
     proxy.upstream = address;
     assert.equal((await page.goto(`${proxy.url}/groups/show`)).status(), 401);
-    await open(`${proxy.url}?token=${token}`);
-    assert.equal(page.url(), `${proxy.url}/`);
+    await page.goto(`${proxy.url}?token=${token}`, { waitUntil: "commit" });
     await shows("h1", /Cluster/);
+    assert.equal(page.url(), `${proxy.url}/`);
     await work(proxy, `${prefix}-kept`);
 
     const headers = { host: "ops.example.com", authorization: `Bearer ${token}` };

@@ -62,11 +62,11 @@ export async function safetyChecks({ origin, prefix, pid }) {
     const sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=user -X sasl.password=pass";
     for (const args of [`127.0.0.1:0 ${sasl}`, `127.0.0.1:0 --registry ${origin.replace("//", "//user:pass@")}`, "0.0.0.0:0 --read-only"]) {
       const server = await start(`console --listen ${args}`);
-      const { port, search } = new URL(server.line);
+      const { port, search, searchParams } = new URL(server.line);
       assert.equal(await status(`http://127.0.0.1:${port}/?token=`), 401);
-      const { headers } = await send(`http://127.0.0.1:${port}//topics${search}&q=a`);
+      const { headers } = await send(`http://127.0.0.1:${port}//topics${search}&q=a`, { authorization: `Bearer ${searchParams.get("token")}` });
       assert.equal(new URL(headers.location, "http://localhost//topics").href, "http://localhost/topics?q=a");
-      assert.match(headers["set-cookie"][0], /HttpOnly/);
+      assert.equal(headers["set-cookie"], undefined);
       await server.stop();
     }
     await assert.rejects(startConsole([], { KLOG_CONSOLE_TOKEN: "short" }), /at least 16/);

@@ -355,7 +355,7 @@ fn the_registry_serves_https() {
 
 #[test]
 #[allow(deprecated)] // The default provider is ring, the only one that is built.
-fn the_console_serves_https_with_a_secure_cookie() {
+fn the_console_serves_https() {
     let node = Node::start();
     let sandbox = Sandbox::new();
     let mut command =
@@ -387,12 +387,13 @@ fn the_console_serves_https_with_a_secure_cookie() {
         ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap(),
         socket,
     );
-    write!(stream, "GET /{query} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")
-        .unwrap();
+    let token = query.strip_prefix("?token=").unwrap();
+    let headers = format!("Host: {address}\r\nAuthorization: Bearer {token}\r\nConnection: close");
+    write!(stream, "GET /topics HTTP/1.1\r\n{headers}\r\n\r\n").unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     assert!(
-        response.starts_with("HTTP/1.1 303") && response.contains("; Secure\r\n"),
+        response.starts_with("HTTP/1.1 200") && response.contains(node.address()),
         "{response}"
     );
 }

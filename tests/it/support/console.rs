@@ -10,19 +10,24 @@ use super::wait::TEST_TIMEOUT;
 /// A `klog console` process.
 pub struct Console {
     child: Child,
-    address: String,
+    pub address: String,
 }
 
 impl Console {
     pub fn start(node: &Node) -> Console {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        command
-            .args(["-b", node.address(), "console", "--listen", "127.0.0.1:0", "--json"])
-            .stdout(Stdio::piped());
+        command.args(["-b", node.address(), "console", "--listen", "127.0.0.1:0"]);
+        Console::spawn(command)
+    }
+
+    /// Runs a `klog console` command, and waits until it listens.
+    pub fn spawn(mut command: Command) -> Console {
+        command.arg("--json").stdout(Stdio::piped());
         let mut console = Console { child: command.spawn().unwrap(), address: String::new() };
         let line =
             BufReader::new(console.child.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
-        console.address = line.split('/').nth(2).unwrap().to_owned();
+        let ready: serde_json::Value = serde_json::from_str(&line).unwrap();
+        console.address = ready["address"].as_str().unwrap().to_owned();
         console
     }
 
@@ -35,20 +40,30 @@ impl Console {
 
     /// Sends a request with a URL-encoded form, and returns the status and body of the response.
     pub fn send(&self, method: &str, path: &str, form: &str) -> (u16, String) {
-        let address = &self.address;
-        let mut stream = TcpStream::connect(address).unwrap();
+        let (status, response) = self.exchange(method, path, "", form);
+        (status, response.split_once("\r\n\r\n").unwrap().1.to_owned())
+    }
+
+    /// Like [`Console::open`], but returns the status and the whole response.
+    pub fn exchange(&self, method: &str, path: &str, header: &str, form: &str) -> (u16, String) {
         let mut response = String::new();
+        self.open(method, path, header, form).read_to_string(&mut response).unwrap();
+        (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
+    }
+
+    /// Sends a request with one more header, unless that is empty.
+    pub fn open(&self, method: &str, path: &str, header: &str, form: &str) -> TcpStream {
+        let address = &self.address;
+        let header = if header.is_empty() { String::new() } else { format!("{header}\r\n") };
+        let mut stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-        write!(
-            stream,
-            "{method} {path} HTTP/1.0\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
+        let request = format!(
+            "{method} {path} HTTP/1.0\r\nHost: {address}\r\nOrigin: http://{address}\r\n{header}\
              Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n{form}",
             form.len()
-        )
-        .unwrap();
-        stream.read_to_string(&mut response).unwrap();
-        let status = response.split(' ').nth(1).unwrap().parse().unwrap();
-        (status, response.split_once("\r\n\r\n").unwrap().1.to_owned())
+        );
+        stream.write_all(request.as_bytes()).unwrap();
+        stream
     }
 }
 

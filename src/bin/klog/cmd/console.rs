@@ -2,9 +2,11 @@
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
+use std::time::Duration;
 
 use klog::internal::console::{
-    ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, PublicUrl, TOKEN_VARIABLE, run_jq_worker,
+    ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
+    run_jq_worker,
 };
 use klog::internal::os::{bind_listener, is_ipv6_loopback_in_use};
 use serde::Serialize;
@@ -22,7 +24,10 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 /// Replaces the default address if that is in use.
 const FREE_ADDRESS: &str = "127.0.0.1:0";
 const MIN_TOKEN_LEN: usize = 16;
+const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(8 * 3600);
 const WORKER_THREADS: usize = 2;
+/// Each scan has a thread. This leaves some for other work if all users run all of their scans.
+const BLOCKING_THREADS_MAX: usize = 1024;
 /// Short timeouts keep pages responsive while a broker hangs.
 const CLIENT_DEFAULTS: &[(&str, &str)] = &[
     ("client.id", "klog-console"),
@@ -40,10 +45,19 @@ struct ConsoleArgs {
     /// Reject all changes
     #[arg(long)]
     read_only: bool,
+    /// Let each person sign in as their Kafka user
+    ///
+    /// The console uses their SASL name and password for the brokers and the schema registry, so
+    /// the cluster's ACLs apply. Off loopback, this needs --tls-cert or an HTTPS --public-url.
+    #[arg(long)]
+    login: bool,
+    /// Sign users out after this time [default: 8h]
+    #[arg(long, value_name = "TIME", requires = "login", value_parser = parse_session_timeout)]
+    session_timeout: Option<Duration>,
     /// URL at which a proxy serves the console
     ///
     /// It may have a path prefix, which the proxy may keep or remove. The console then requires a
-    /// token.
+    /// token or --login.
     #[arg(long, value_name = "URL", value_parser = parse_public_url)]
     public_url: Option<PublicUrl>,
     /// Serve HTTPS with this certificate
@@ -79,7 +93,9 @@ pub fn command() -> Subcommand {
              The console requires a token if it listens on an address other than loopback, or if \
              it connects with credentials. The printed URL contains the token. Set \
              KLOG_CONSOLE_TOKEN to choose it. Across an untrusted network, serve HTTPS with \
-             --tls-cert.",
+             --tls-cert.\n\n\
+             With --login, there is no token. Each person signs in with their own SASL name and \
+             password, and the cluster's ACLs decide what they see and do.",
         )
         .examples(&[
             ("klog console", "Browse the current profile's brokers, or the running local cluster"),
@@ -87,6 +103,7 @@ pub fn command() -> Subcommand {
                 "klog console --profile prod --read-only",
                 "Browse a cluster without being able to change it",
             ),
+            ("klog console --profile prod --login", "Let each person sign in as their Kafka user"),
         ])
 }
 
@@ -103,12 +120,20 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     client.security.check_files()?;
     let registry = session::registry::find(ctx, args.registry.as_deref())?;
     let tls = super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
+    let token = token()?;
+    if args.login && token.is_some() {
+        let failure = Failure::usage(format!("--login conflicts with {TOKEN_VARIABLE}"));
+        return Err(failure.hint("unset the variable: passwords replace the token").into());
+    }
     let config = ConsoleConfig {
         local,
         read_only: args.read_only,
         tls,
         public_url: args.public_url.clone(),
-        token: token()?,
+        token,
+        session_lifetime: args
+            .login
+            .then(|| args.session_timeout.unwrap_or(DEFAULT_SESSION_TIMEOUT)),
         program: super::cluster::current_exe()?,
         broker_flags: out.hints.broker_flags(),
         // The URL on the command line may contain a password, so use the parsed one.
@@ -121,10 +146,15 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     };
 
     crate::process::threads::check(WORKER_THREADS)?;
-    let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
+    let runtime = signals::runtime(
+        Builder::new_multi_thread()
+            .worker_threads(WORKER_THREADS)
+            .max_blocking_threads(BLOCKING_THREADS_MAX),
+    )?;
     let outcome = runtime.block_on(async {
         let mut shutdown = signals::listen()?;
         let listener = bind(args.listen.as_deref())?;
+        config.check_login(listener.local_addr()?).map_err(login_failure)?;
         let listener = super::listen::with_ipv6_loopback(listener, out)?;
         let server = ConsoleServer::new(listener, config)?;
         if out.json {
@@ -163,6 +193,28 @@ fn bind(explicit: Option<&str>) -> Result<TcpListener, Failure> {
         _ => Failure::failed("io", format!("cannot listen on {address}: {error}"))
             .hint("to pick a free port, use --listen 127.0.0.1:0"),
     })
+}
+
+fn login_failure(error: LoginConfigError) -> Failure {
+    let hint = match error {
+        LoginConfigError::NoPasswords => {
+            "pass -X security.protocol=SASL_SSL -X sasl.mechanism=SCRAM-SHA-512, or the values of \
+             your cluster; start a local cluster with 'klog cluster up --sasl SCRAM-SHA-512'"
+        }
+        LoginConfigError::PlainConsole => {
+            "serve HTTPS with --tls-cert, or behind a proxy with an https:// --public-url"
+        }
+        LoginConfigError::PlainRegistry(_) => "pass an https:// URL in --registry",
+    };
+    Failure::usage(format!("cannot use --login: {error}")).hint(hint)
+}
+
+fn parse_session_timeout(text: &str) -> Result<Duration, InvalidValue> {
+    let timeout = args::duration(text)?;
+    if timeout < Duration::from_secs(1) {
+        return Err(InvalidValue::new("expected at least 1s"));
+    }
+    Ok(timeout)
 }
 
 fn parse_public_url(text: &str) -> Result<PublicUrl, InvalidValue> {

@@ -134,6 +134,16 @@ impl SecurityConfig {
         self.credential_source.command.is_some() || self.uses_iam()
     }
 
+    /// Replaces every SASL credential, to connect on behalf of someone else. A password command or
+    /// an IAM identity that remained would authenticate anyone.
+    pub(crate) fn replace_credentials(&mut self, username: String, password: Password) {
+        self.username = username;
+        self.password = password;
+        self.is_delegated = false;
+        self.oauth = OAuthConfig::default();
+        self.credential_source = CredentialSource::default();
+    }
+
     pub(super) fn uses_iam(&self) -> bool {
         match self.mechanism {
             Some(LoginMechanism::MskIam) => true,

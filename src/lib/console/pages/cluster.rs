@@ -12,7 +12,7 @@ use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::topology::{self, Health};
-use crate::console::{Console, TOKEN_VARIABLE, chart, render, table};
+use crate::console::{Console, TOKEN_VARIABLE, chart, login, render, table};
 use crate::types::BrokerId;
 
 const CHART_WIDTH: u32 = 540;
@@ -89,7 +89,7 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
                 || state.hidden.contains(&id.get())
                 || state.delays.contains_key(&id.get())
         });
-        let controllable = if console.config.read_only { None } else { process };
+        let controllable = process.filter(|_| console.controls_nodes());
         let actions = controllable.map(|state| {
             [
                 (if state.is_alive() { "kill" } else { "start" }, true),
@@ -136,6 +136,7 @@ async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<Comm
         .local
         .as_ref()
         .ok_or_else(|| PageError::invalid("only a local cluster can be controlled"))?;
+    login::authorize_node_control(&request.console).await?;
     let mut process = tokio::process::Command::new(&config.program);
     process
         .arg0("klog")

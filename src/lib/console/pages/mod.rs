@@ -18,7 +18,7 @@ mod users;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{DefaultBodyLimit, Extension, Request};
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, get, on};
@@ -94,6 +94,8 @@ const STATIC_FILES: &[(&str, &str, &str)] = &[
     ("/healthz", "text/plain", "ok\n"),
     ("/assets/console.css", "text/css; charset=utf-8", include_str!("../assets/console.css")),
     ("/assets/icons.svg", "image/svg+xml", include_str!("../assets/icons.svg")),
+    ("/assets/login.js", JAVASCRIPT, include_str!("../assets/login.js")),
+    ("/assets/session.js", JAVASCRIPT, include_str!("../assets/session.js")),
     ("/assets/theme.js", JAVASCRIPT, include_str!("../assets/theme.js")),
     ("/assets/console.js", JAVASCRIPT, include_str!("../assets/console.js")),
     ("/assets/dom.js", JAVASCRIPT, include_str!("../assets/dom.js")),
@@ -102,9 +104,10 @@ const STATIC_FILES: &[(&str, &str, &str)] = &[
     ("/assets/records.js", JAVASCRIPT, include_str!("../assets/records.js")),
 ];
 
-pub fn router(console: Arc<Console>) -> Router {
+/// Returns the routes. The guard adds the caller's console to each request for a page.
+pub fn router() -> Router {
     let adapt = |handler: Handler| {
-        move |State(console): State<Arc<Console>>, request: Request| {
+        move |Extension(console): Extension<Arc<Console>>, request: Request| {
             dispatch(console, request, handler)
         }
     };
@@ -123,11 +126,11 @@ pub fn router(console: Arc<Console>) -> Router {
                 }),
             );
     }
-    router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).with_state(console)
+    router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
 }
 
-/// Returns whether `path` is served without a token. Any other response may name the brokers, even
-/// that for an unknown path.
+/// Returns whether `path` is served without credentials. Any other response may name the brokers,
+/// even that for an unknown path.
 pub fn is_static_file(path: &str) -> bool {
     STATIC_FILES.iter().any(|(known, ..)| *known == path)
 }

@@ -15,9 +15,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::error::{ApiError, ApiResult, Code};
 use super::grants::Grants;
 use super::lock;
-use crate::client::{
-    Client, ClientConfig, ClientError, CredentialSource, LoginMechanism, OAuthConfig, Password,
-};
+use crate::client::{Client, ClientConfig, ClientError, LoginMechanism, Password};
 
 /// How long reads rely on what the brokers have accepted and allowed.
 pub const CACHE_TTL: Duration = Duration::from_secs(60);
@@ -161,15 +159,9 @@ impl Authenticator {
         credentials: &Credentials,
     ) -> ApiResult<Option<Client>> {
         let mut config = self.brokers.clone();
-        // None of the registry's own SASL credentials may remain.
-        let security = &mut config.security;
-        security.username = credentials.user.clone().unwrap_or_default();
-        security.password = credentials.secret.clone();
-        security.mechanism = LoginMechanism::of_name(mechanism);
-        security.is_delegated = false;
-        security.oauth = OAuthConfig::default();
-        // The registry's password command or IAM identity would authenticate any caller.
-        security.credential_source = CredentialSource::default();
+        let user = credentials.user.clone().unwrap_or_default();
+        config.security.replace_credentials(user, credentials.secret.clone());
+        config.security.mechanism = LoginMechanism::of_name(mechanism);
         match Box::pin(Client::connect(config)).await {
             Err(error) if error.is_retriable() && !matches!(error, ClientError::NoToken { .. }) => {
                 Err(Code::Store.with("cannot verify the credentials: the brokers are unavailable"))

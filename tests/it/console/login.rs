@@ -1,0 +1,302 @@
+//! Signing in to the console with a Kafka password or with its token.
+
+use std::io::{BufRead as _, BufReader, Read as _};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::Value;
+
+use crate::support::console::Console;
+use crate::support::mock_http::MockServer;
+use crate::support::sandbox::{CommandOutput, Sandbox, up_from};
+use crate::support::system::output_within;
+use crate::support::{TEST_TIMEOUT, until};
+
+const CLUSTER: &str = "
+sasl: SCRAM-SHA-256
+topics: { orders: {}, salaries: {} }
+users:
+  - { name: alice, password: alice-secret }
+  - { name: bob, password: bob-secret }
+acls:
+  - { user: alice, allow: [read, write], topic: salaries, group: payroll }
+  - { user: alice, allow: alter, cluster: true }
+  - { user: bob, allow: read, topic: orders }
+";
+const TOKEN: &str = "0123456789abcdef";
+
+/// The requests of one session.
+struct Session<'a> {
+    console: &'a Console,
+    header: String,
+}
+
+impl Session<'_> {
+    fn get(&self, path: &str) -> (u16, String) {
+        self.console.exchange("GET", path, &self.header, "")
+    }
+
+    fn post(&self, path: &str, form: &str) -> (u16, String) {
+        self.console.exchange("POST", path, &self.header, form)
+    }
+
+    fn is_valid(&self) -> bool {
+        let (status, response) = self.get("/session");
+        assert!(matches!(status, 200 | 401), "{response}");
+        status == 200
+    }
+
+    fn wait_for_end(&self) {
+        until("the session ends", TEST_TIMEOUT, || (!self.is_valid()).then_some(()));
+        assert_eq!(self.get("/topics").0, 401);
+    }
+}
+
+fn cluster(yaml: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
+    up_from(&sandbox, yaml).assert_success();
+    sandbox
+}
+
+/// Starts a console that has the super user's credentials, and must not use them.
+fn console(sandbox: &Sandbox, flags: &[&str]) -> Console {
+    let mut command = sandbox.command(&["console", "--login", "--listen", "127.0.0.1:0"]);
+    command.args(flags);
+    Console::spawn(command)
+}
+
+fn attempt(console: &Console, user: &str, password: &str) -> (u16, String) {
+    console.send("POST", "/login", &format!("user={user}&password={password}"))
+}
+
+fn session_from(console: &Console, (status, body): (u16, String)) -> Session<'_> {
+    assert_eq!(status, 200, "{body}");
+    let reply: Value = serde_json::from_str(&body).unwrap();
+    let user_info = STANDARD.encode(format!("browser:{}", reply["secret"].as_str().unwrap()));
+    Session { console, header: format!("Authorization: Basic {user_info}") }
+}
+
+fn sign_in<'a>(console: &'a Console, user: &str) -> Session<'a> {
+    session_from(console, attempt(console, user, &format!("{user}-secret")))
+}
+
+#[test]
+fn each_user_sees_and_does_what_their_acls_allow() {
+    let sandbox = cluster(CLUSTER);
+    sandbox.produce("salaries", "confidential\n");
+    sandbox.produce("orders", "lamp\n");
+    sandbox.run("group reset payroll -t salaries --to 0 -y").assert_success();
+    let fault = "fault add --api Produce --topic salaries --error NOT_ENOUGH_REPLICAS";
+    sandbox.cluster(fault).assert_success();
+    let console = console(&sandbox, &[]);
+    let (status, page) = console.send("GET", "/topics", "");
+    assert!(status == 401 && !page.contains(&sandbox.brokers()), "{page}");
+
+    let alice = sign_in(&console, "alice");
+    let bob = sign_in(&console, "bob");
+    for (path, text) in [
+        ("/", "salaries"),
+        ("/topics", "salaries"),
+        ("/topics", "sasl.username=alice"),
+        ("/groups", "payroll"),
+        ("/topics/salaries/scan", "confidential"),
+        ("/topics/salaries/records/0/0", "confidential"),
+        ("/topics/salaries/export?format=jsonl", "confidential"),
+    ] {
+        let (_, page) = alice.get(path);
+        assert!(page.contains(text), "{path}: {page}");
+        let (_, page) = bob.get(path);
+        assert!(!page.contains(text) && !page.contains("-secret"), "{path}: {page}");
+    }
+    assert!(bob.get("/topics/orders/scan").1.contains("lamp"));
+    assert!(!alice.get("/topics/orders/scan").1.contains("lamp"));
+    assert_eq!(bob.post("/produce", "topic=orders&key_encoding=null&value_encoding=null").0, 403);
+    assert_eq!(sandbox.run("consume orders -e").assert_success().stdout, "lamp\n");
+}
+
+#[test]
+fn the_registry_receives_only_the_users_credentials() {
+    let sandbox = cluster(CLUSTER);
+    let registry = MockServer::with_statuses(&["200 OK"], "[]");
+    let url = registry.url.replace("//", "//operator:password@");
+    let console = console(&sandbox, &["--registry", &url]);
+    for user in ["alice", "bob"] {
+        let earlier = registry.requests().len();
+        assert_eq!(sign_in(&console, user).get("/schemas").0, 200);
+        let expected = format!("Basic {}", STANDARD.encode(format!("{user}:{user}-secret")));
+        let requests = registry.requests().split_off(earlier);
+        assert!(!requests.is_empty());
+        assert!(requests.iter().all(|request| request.authorization == expected), "{requests:?}");
+    }
+}
+
+#[test]
+fn the_consoles_password_command_signs_nobody_in() {
+    let sandbox = cluster(CLUSTER);
+    let flags = ["-X", "sasl.username=alice", "--password-command", "echo alice-secret"];
+    assert_eq!(attempt(&console(&sandbox, &flags), "alice", "wrong").0, 401);
+}
+
+#[test]
+fn node_controls_need_the_permission_to_alter_the_cluster() {
+    let sandbox = cluster(CLUSTER);
+    let console = console(&sandbox, &[]);
+    let alice = sign_in(&console, "alice");
+    let bob = sign_in(&console, "bob");
+    assert!(alice.get("/").1.contains("Kill node 1"));
+    assert!(!bob.get("/").1.contains("Kill node 1"));
+    for path in ["/nodes/1/kill", "/nodes/1/pause", "/faults/remove?id=1"] {
+        assert_eq!(bob.post(path, "").0, 403, "{path}");
+    }
+    assert_eq!(sandbox.state_of(1), "running");
+
+    // Sessions and permissions outlast an outage, but nobody can sign in.
+    assert_eq!(alice.post("/nodes/1/kill", "").0, 200);
+    assert_eq!(attempt(&console, "alice", "alice-secret").0, 503);
+    assert_eq!(bob.post("/nodes/1/start", "").0, 403);
+    assert_eq!(alice.post("/nodes/1/start", "").0, 200);
+
+    sandbox.run("acl add alter --deny --user alice --cluster").assert_success();
+    assert_eq!(alice.post("/nodes/1/kill", "").0, 403);
+}
+
+#[test]
+fn signing_out_ends_one_session_and_its_scans() {
+    let sandbox = cluster(CLUSTER);
+    sandbox.produce("orders", "lamp\n");
+    let console = console(&sandbox, &["--read-only"]);
+    let [session, other] = ["bob"; 2].map(|user| sign_in(&console, user));
+    let tail = console.open("GET", "/topics/orders/scan?tail=on", &session.header, "");
+    let mut tail = BufReader::new(tail);
+    assert!((&mut tail).lines().any(|line| line.unwrap().contains("lamp")));
+
+    assert_eq!(session.post("/logout", "").0, 204);
+    assert_eq!(session.get("/topics").0, 401);
+    let signed_out = Instant::now();
+    while tail.read(&mut [0; 4096]).unwrap() > 0 {
+        assert!(signed_out.elapsed() < TEST_TIMEOUT, "the live tail continues");
+    }
+    assert!(other.is_valid());
+}
+
+#[test]
+fn a_deleted_user_or_a_new_password_ends_the_session() {
+    let sandbox = cluster(CLUSTER);
+    let console = console(&sandbox, &[]);
+    let [alice, bob] = ["alice", "bob"].map(|user| sign_in(&console, user));
+    let form = "name=alice&password=new&repeated=new&confirmed=on";
+    let (status, response) = alice.post("/users/edit", form);
+    assert_eq!(status, 200, "{response}");
+    alice.wait_for_end();
+    assert!(bob.is_valid());
+    assert!(session_from(&console, attempt(&console, "alice", "new")).is_valid());
+
+    sandbox.run("user delete bob -y").assert_success();
+    bob.wait_for_end();
+}
+
+#[test]
+fn a_session_expires_while_it_is_used() {
+    let sandbox = cluster(CLUSTER);
+    let console = console(&sandbox, &["--session-timeout", "2s"]);
+    let started = Instant::now();
+    sign_in(&console, "bob").wait_for_end();
+    assert!(started.elapsed() >= Duration::from_secs(2));
+}
+
+#[test]
+fn failed_attempts_are_slowed_down() {
+    let sandbox = cluster(CLUSTER);
+    let console = console(&sandbox, &[]);
+    let long = "b".repeat(513);
+    for (user, password) in [("", "x"), ("bob", ""), ("bob%00bob", "x"), (long.as_str(), "x")] {
+        assert_eq!(attempt(&console, user, password).0, 400, "{user}");
+    }
+
+    let started = Instant::now();
+    let failures = thread::scope(|scope| {
+        let console = &console;
+        let users = ["bob", "bob", "bob", "bob", "bob", "nobody"];
+        let threads = users.map(|user| scope.spawn(move || attempt(console, user, "wrong")));
+        threads.map(|thread| thread.join().unwrap())
+    });
+    // Four attempts run at a time, and none shows whether the user exists.
+    assert!(started.elapsed() >= Duration::from_secs(2));
+    assert!(failures.iter().all(|failure| failure.0 == 401 && *failure == failures[0]));
+    let (status, body) = attempt(&console, "bob", "bob-secret");
+    assert!(status == 429 && body.contains("Try again in"), "{body}");
+    assert!(sign_in(&console, "alice").is_valid());
+}
+
+#[test]
+fn sessions_are_limited_for_each_user_and_in_total() {
+    let users = Vec::from_iter((0..21).map(|index| format!("u{index}")));
+    let entries = users.iter().map(|user| format!("- {{ name: {user}, password: {user}-secret }}"));
+    let sandbox = cluster(&format!("sasl: PLAIN\nusers:\n{}", Vec::from_iter(entries).join("\n")));
+    let console = console(&sandbox, &[]);
+    let names = users[..20].iter().flat_map(|user| [user; 5]);
+    let sessions = Vec::from_iter(names.map(|user| sign_in(&console, user)));
+    assert_eq!(attempt(&console, "u20", "u20-secret").0, 503);
+
+    assert!(sign_in(&console, "u0").is_valid());
+    assert!(!sessions[0].is_valid() && sessions[1].is_valid());
+    assert_eq!(sessions[1].post("/logout", "").0, 204);
+    assert!(sign_in(&console, "u20").is_valid());
+}
+
+#[test]
+fn unsafe_or_useless_configs_are_rejected() {
+    let sandbox = Sandbox::new();
+    let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let brokers = port.local_addr().unwrap().to_string();
+    let sasl = "-X security.protocol=SASL_SSL -X sasl.mechanism=PLAIN";
+    let local = "--listen 127.0.0.1:0";
+    for (flags, token, error) in [
+        (local.to_owned(), None, "PLAIN or SCRAM"),
+        (format!("{local} {sasl} -X sasl.mechanism=OAUTHBEARER"), None, "PLAIN or SCRAM"),
+        (format!("--listen 0.0.0.0:0 {sasl}"), None, "reach the console unencrypted"),
+        (format!("{local} {sasl} --public-url http://ops.invalid"), None, "console unencrypted"),
+        (format!("{local} {sasl} --registry http://registry.invalid"), None, "registry.invalid"),
+        (format!("{local} {sasl} --session-timeout 0s"), None, "at least 1s"),
+        (format!("{local} {sasl}"), Some(TOKEN), "conflicts with KLOG_CONSOLE_TOKEN"),
+    ] {
+        let mut command = sandbox.command(&["console", "--login", "-b", &brokers]);
+        command.args(flags.split(' ')).envs(token.map(|token| ("KLOG_CONSOLE_TOKEN", token)));
+        CommandOutput::from_output(&output_within(&mut command, TEST_TIMEOUT))
+            .assert_failure(2, &[error]);
+    }
+}
+
+#[test]
+fn only_an_https_public_url_uses_a_cookie() {
+    let sandbox = cluster("nodes: 1");
+    let start = |flags: &[&str]| {
+        let mut command = sandbox.command(&["console", "--listen", "127.0.0.1:0"]);
+        command.args(flags).env("KLOG_CONSOLE_TOKEN", TOKEN);
+        Console::spawn(command)
+    };
+    let form = format!("token={TOKEN}");
+    let mut earlier_header = String::new();
+    for flags in [&[][..], &["--public-url", "https://localhost/kafka"]] {
+        let console = start(flags);
+        for (method, path) in [("GET", &format!("/?{form}")[..]), ("POST", "/login")] {
+            let (_, response) = console.exchange(method, path, "", &form);
+            assert!(!response.contains("set-cookie") && !response.contains(TOKEN), "{response}");
+        }
+        assert_eq!(console.send("POST", "/login", "token=wrong").0, 401);
+        // A browser's secret dies with the process, although the token stays.
+        assert_eq!(console.exchange("GET", "/topics", &earlier_header, "").0, 401);
+        let session = session_from(&console, console.send("POST", "/login", &form));
+        assert_eq!(session.get("/topics").0, 200);
+        earlier_header = session.header;
+    }
+
+    let console = start(&["--public-url", "https://ops.invalid/kafka"]);
+    let (_, response) = console.exchange("POST", "/kafka/login", "", &form);
+    let cookie = response.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
+    let (cookie, attributes) = cookie.split_once("; ").unwrap();
+    assert_eq!(attributes, "Path=/kafka/; HttpOnly; SameSite=Lax; Secure");
+    assert_eq!(console.exchange("GET", "/kafka/topics", &format!("Cookie: {cookie}"), "").0, 200);
+}
