@@ -658,7 +658,8 @@ pub mod tools {
     pub mod admin {
         pub mod acls {
             pub use crate::tools::admin::acls::{
-                ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
+                ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of,
+                user_of,
             };
         }
 
@@ -670,6 +671,12 @@ pub mod tools {
             pub use crate::tools::admin::groups::{
                 DEAD, GroupState, PartitionLag, TopicReader, describe, fetch_lags, fetch_offsets,
                 readers,
+            };
+        }
+
+        pub mod health {
+            pub use crate::tools::admin::health::{
+                BrokerHealth, BrokerState, Brokers, Controller, Registrations, fetch_quorum,
             };
         }
 
@@ -711,8 +718,8 @@ pub mod tools {
         pub mod topic_config {
             pub use crate::tools::admin::topic_config::{
                 Configs, DESCRIBE_TIMEOUT, affects_retention, effective, effective_after,
-                is_set_by, lower_defaults, lowered_default, may_retain_less, overrides, policy_of,
-                retains_less, value_after, values_equal,
+                in_config_unit, is_set_by, lower_defaults, lowered_default, may_retain_less,
+                overrides, policy_of, retains_less, value_after, values_equal,
             };
         }
 

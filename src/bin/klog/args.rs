@@ -13,6 +13,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Isolation, Property};
 pub use klog::internal::config::items;
 use klog::internal::records::time::parse_duration;
+use klog::internal::tools::admin::topic_config::in_config_unit;
 use klog::internal::types::limits;
 use klog::types::BrokerId;
 use regex::Regex;
@@ -202,26 +203,6 @@ pub fn duration(text: &str) -> Result<Duration, InvalidValue> {
 /// Parses a duration in which a bare number is milliseconds.
 pub fn duration_or_ms(text: &str) -> Option<Duration> {
     text.parse().ok().map(Duration::from_millis).or_else(|| parse_duration(text))
-}
-
-/// The suffixes of Kafka's duration configs, each with its unit.
-const CONFIG_UNITS: [(&str, Duration); 5] = [
-    (".ms", Duration::from_millis(1)),
-    (".secs", Duration::from_secs(1)),
-    (".seconds", Duration::from_secs(1)),
-    (".minutes", Duration::from_secs(60)),
-    (".hours", Duration::from_secs(3600)),
-];
-
-/// Converts a duration such as `7d` to the unit in the config's name. Returns `None` for any other
-/// value, including a duration that is not a whole number of that unit.
-fn in_config_unit(key: &str, value: &str) -> Option<String> {
-    let (_, unit) = CONFIG_UNITS.iter().find(|(suffix, _)| key.ends_with(suffix))?;
-    if !value.ends_with(char::is_alphabetic) {
-        return None;
-    }
-    let nanos = parse_duration(value)?.as_nanos();
-    nanos.is_multiple_of(unit.as_nanos()).then(|| (nanos / unit.as_nanos()).to_string())
 }
 
 /// Converts the duration in `KEY=VALUE`, if it has one. The caller validates the text, because an

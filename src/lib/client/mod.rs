@@ -329,7 +329,7 @@ impl Client {
     /// Returns the time to add to short timeouts on a high-latency network: the fastest connection
     /// setup, and as much again for a request. It is rounded down to whole seconds, so it is
     /// usually zero.
-    fn latency_allowance(&self) -> Duration {
+    pub(crate) fn latency_allowance(&self) -> Duration {
         Duration::from_secs(
             lock(&self.shared.fastest_connect).map_or(0, |connect| (2 * connect).as_secs()),
         )

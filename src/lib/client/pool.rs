@@ -33,6 +33,8 @@ pub(crate) enum ConnectionClass {
     /// Produce, and the InitProducerId request that precedes it.
     Produce,
     Fetch,
+    /// Liveness probes, which must not wait behind a request that needs a missing controller.
+    Probe,
 }
 
 /// Holds one connection, and reopens it after it was closed.

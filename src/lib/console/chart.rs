@@ -4,11 +4,11 @@ use plotters::prelude::*;
 
 use super::error::{PageError, Result};
 
-/// Draws `(seconds ago, value)` points. `label` formats values. No text from the cluster enters the
-/// SVG, so pages embed it unescaped.
-pub fn area(points: &[(f64, f64)], width: u32, label: fn(f64) -> String) -> Result<String> {
+/// Draws `(seconds ago, value)` points, with a gap for each `None`. `label` formats values. No text
+/// from the cluster enters the SVG, so pages embed it unescaped.
+pub fn area(points: &[(f64, Option<f64>)], width: u32, label: fn(f64) -> String) -> Result<String> {
     let oldest = points.iter().map(|(age, _)| *age).fold(60.0, f64::max);
-    let highest = points.iter().map(|(_, value)| *value).fold(4.0, f64::max);
+    let highest = points.iter().filter_map(|(_, value)| *value).fold(4.0, f64::max);
     let mut svg = String::new();
     {
         let root = SVGBackend::with_string(&mut svg, (width, 150)).into_drawing_area();
@@ -32,9 +32,11 @@ pub fn area(points: &[(f64, f64)], width: u32, label: fn(f64) -> String) -> Resu
             .y_label_formatter(&|value| label(*value))
             .draw()
             .map_err(PageError::internal)?;
-        let series = AreaSeries::new(points.iter().map(|(age, value)| (-age, *value)), 0.0, BLUE)
-            .border_style(BLUE);
-        chart.draw_series(series).map_err(PageError::internal)?;
+        for run in points.split(|(_, value)| value.is_none()).filter(|run| !run.is_empty()) {
+            let run = run.iter().filter_map(|(age, value)| Some((-age, (*value)?)));
+            let series = AreaSeries::new(run, 0.0, BLUE).border_style(BLUE);
+            chart.draw_series(series).map_err(PageError::internal)?;
+        }
     }
     Ok(svg)
 }

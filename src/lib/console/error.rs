@@ -54,11 +54,22 @@ impl PageError {
         PageError::new(StatusCode::SERVICE_UNAVAILABLE, title, message)
     }
 
+    /// Returns whether the same request may succeed once the cluster has recovered.
+    pub fn is_temporary(&self) -> bool {
+        self.status == StatusCode::SERVICE_UNAVAILABLE
+    }
+
+    /// Adds a line to the message.
+    pub fn with_line(mut self, line: &str) -> PageError {
+        self.message = format!("{}\n{line}", self.message);
+        self
+    }
+
     pub fn json(&self) -> Value {
         json!({
             "title": self.title,
             "error": self.message,
-            "retry": self.status == StatusCode::SERVICE_UNAVAILABLE,
+            "retry": self.is_temporary(),
         })
     }
 

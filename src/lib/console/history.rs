@@ -17,6 +17,8 @@ const WINDOW: Duration = Duration::from_secs(300);
 const PARTITIONS_PER_SECOND: usize = 2000;
 const GROUPS_PER_SECOND: usize = 50;
 const PERIOD_SECONDS_MAX: usize = 30;
+/// A sample that takes longer is waiting for a broker that does not respond.
+const SAMPLE_TIME_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub struct History {
@@ -52,8 +54,9 @@ pub struct Counter {
     pub rate: Option<f64>,
 }
 
+/// Values over time. `None` is a sample that failed.
 #[derive(Default)]
-pub struct Series(VecDeque<(Instant, f64)>);
+pub struct Series(VecDeque<(Instant, Option<f64>)>);
 
 impl History {
     pub fn mark_viewed(&self) {
@@ -80,12 +83,24 @@ impl Samples {
     fn record(&mut self, now: Instant, sample: Sample) {
         // Without metadata, every topic would appear to be deleted.
         if sample.brokers.is_empty() {
-            return;
+            return self.record_gap(now);
         }
         self.forget_deleted(&sample);
         self.record_partitions(now, &sample);
-        self.record_lag(&sample);
+        self.record_lag(now, &sample);
         self.broker_sizes = sample.broker_sizes;
+    }
+
+    /// Records that nothing is known from `now` on.
+    fn record_gap(&mut self, now: Instant) {
+        for series in [&mut self.records, &mut self.bytes].into_iter().chain(self.lag.values_mut())
+        {
+            series.push(now, None);
+        }
+        for counters in self.partitions.values_mut() {
+            *counters = PartitionCounters::default();
+        }
+        self.broker_sizes.clear();
     }
 
     fn forget_deleted(&mut self, sample: &Sample) {
@@ -97,38 +112,65 @@ impl Samples {
     }
 
     fn record_partitions(&mut self, now: Instant, sample: &Sample) {
-        let mut records = None;
-        let mut bytes = None;
-        let add = |total: Option<f64>, rate: Option<f64>| {
-            rate.map(|rate| rate + total.unwrap_or(0.0)).or(total)
-        };
+        let mut records = Total::default();
+        let mut bytes = Total::default();
         for topic in sample.topics.values() {
             for (partition, reading) in topic.info.partitions.iter().zip(&topic.partitions) {
-                let counters = self.partitions.entry(topic.info.tp(partition)).or_default();
+                let tp = topic.info.tp(partition);
+                let before = self.partitions.get(&tp).copied();
+                let counters = self.partitions.entry(tp).or_default();
                 counters.end.update(now, reading.end());
                 counters.size.update(now, reading.bytes);
-                if !topic.info.internal {
-                    records = add(records, counters.end.rate);
-                    bytes = add(bytes, counters.size.rate);
+                // A partition without a leader cannot grow.
+                if let Some(before) = before
+                    && !topic.info.internal
+                    && !partition.is_leaderless()
+                {
+                    records.add(before.end, counters.end);
+                    bytes.add(before.size, counters.size);
                 }
             }
         }
-        self.records.push(records);
-        self.bytes.push(bytes);
+        self.records.push(now, records.value());
+        self.bytes.push(now, bytes.value());
     }
 
-    fn record_lag(&mut self, sample: &Sample) {
+    fn record_lag(&mut self, now: Instant, sample: &Sample) {
+        for name in sample.groups.keys() {
+            self.lag.entry(name.clone()).or_default();
+        }
+        for (name, series) in &mut self.lag {
+            // Without the group's members, its lag may be incomplete.
+            let group = sample.groups.get(name).filter(|group| group.state.is_some());
+            let lag = group.and_then(|group| group.lag.value());
+            series.push(now, lag.map(|lag| lag as f64));
+        }
         // A group that is not listed keeps its samples, because its coordinator may be failing
         // over.
-        self.lag.retain(|_, series| series.0.back().is_some_and(|(at, _)| at.elapsed() < WINDOW));
-        for (name, group) in &sample.groups {
-            // Without the group's members, its lag may be incomplete.
-            if group.state.is_none() {
-                continue;
-            }
-            let lag = group.lag.value().map(|lag| lag as f64);
-            self.lag.entry(name.clone()).or_default().push(lag);
+        self.lag.retain(|name, series| {
+            sample.groups.contains_key(name) || series.0.iter().any(|(_, lag)| lag.is_some())
+        });
+    }
+}
+
+/// The sum of the partitions' rates.
+#[derive(Default)]
+struct Total {
+    sum: Option<f64>,
+    is_incomplete: bool,
+}
+
+impl Total {
+    fn add(&mut self, before: Counter, now: Counter) {
+        self.is_incomplete |= before.reading.is_none() || now.reading.is_none();
+        if let Some(rate) = now.rate {
+            *self.sum.get_or_insert(0.0) += rate;
         }
+    }
+
+    /// Returns `None` if a reading is missing, because the sum would be too low.
+    fn value(&self) -> Option<f64> {
+        self.sum.filter(|_| !self.is_incomplete)
     }
 }
 
@@ -137,27 +179,30 @@ impl Counter {
         self.reading.map(|(_, value)| value)
     }
 
-    /// A missing reading keeps the previous one. A decrease, as after retention, gives no rate.
+    /// A rate needs two successive readings. A decrease, as after retention, gives none.
     fn update(&mut self, now: Instant, value: Option<i64>) {
         self.rate = self.reading.zip(value).and_then(|((then, before), value)| {
-            (before <= value && then < now && now - then < WINDOW)
+            (before <= value && then < now)
                 .then(|| value.abs_diff(before) as f64 / (now - then).as_secs_f64())
         });
-        self.reading = value.map(|value| (now, value)).or(self.reading);
+        self.reading = value.map(|value| (now, value));
     }
 }
 
 impl Series {
-    fn push(&mut self, value: Option<f64>) {
-        let now = Instant::now();
+    fn push(&mut self, now: Instant, value: Option<f64>) {
         self.0.retain(|(at, _)| now - *at < WINDOW);
-        if let Some(value) = value {
-            self.0.push_back((now, value));
-        }
+        self.0.push_back((now, value));
+    }
+
+    /// Returns the value of the last sample, unless the next one is overdue.
+    pub fn latest(&self, period: Duration) -> Option<f64> {
+        let (at, value) = self.0.back()?;
+        value.filter(|_| at.elapsed() < 2 * period + SAMPLE_TIME_MAX)
     }
 
     /// Returns `(seconds ago, value)` pairs, oldest first.
-    pub fn points(&self) -> Vec<(f64, f64)> {
+    pub fn points(&self) -> Vec<(f64, Option<f64>)> {
         self.0
             .iter()
             .filter(|(at, _)| at.elapsed() < WINDOW)
@@ -169,7 +214,8 @@ impl Series {
 pub async fn sample_while_viewed(console: Arc<Console>) {
     let mut viewed = console.history.viewed.subscribe();
     let mut sampler = None;
-    while viewed.wait_for(|at| at.is_some_and(|at| at.elapsed() < WINDOW)).await.is_ok() {
+    let is_recent = |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < WINDOW);
+    while viewed.wait_for(is_recent).await.is_ok() {
         // Failures are ignored. Pages report the errors of their own requests.
         if let Ok(client) = console.client().await {
             let sampler = sampler.get_or_insert_with(|| {
@@ -180,6 +226,9 @@ pub async fn sample_while_viewed(console: Arc<Console>) {
             console.history.samples().record(sampler.instant_of(&sample), sample);
         }
         tokio::time::sleep(console.history.period()).await;
+        if !is_recent(&viewed.borrow()) {
+            console.history.samples().record_gap(Instant::now());
+        }
     }
 }
 
@@ -188,16 +237,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rates_span_missing_readings_and_ignore_decreases() {
+    fn missing_readings_and_decreases_give_no_rate() {
         let start = Instant::now();
         let mut counter = Counter::default();
         for (second, value, rate) in [
             (0, Some(100), None),
             (2, Some(120), Some(10.0)),
             (3, None, None),
+            (5, Some(135), None),
             (6, Some(140), Some(5.0)),
             (7, Some(1), None),
-            (999, Some(9), None),
         ] {
             counter.update(start + Duration::from_secs(second), value);
             assert_eq!(counter.rate, rate, "at second {second}");

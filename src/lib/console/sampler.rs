@@ -8,14 +8,18 @@ use std::time::{Duration, Instant};
 use regex::Regex;
 
 use crate::client::{
-    Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, Isolation,
+    self, Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, Isolation,
     LogDirInfo, PartitionInfo, TopicInfo, Topics, concurrently,
 };
 use crate::cluster::{Cluster, Home, NodeState, Partitions, Status};
 use crate::tools::admin::groups::GroupState;
+use crate::tools::admin::health::{BrokerState, probe_brokers};
 use crate::tools::admin::lag::{LagSnapshot, TotalLag};
 use crate::tools::offsets::Watermarks;
 use crate::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
+
+/// A broker that does not respond within this time is shown as unreachable.
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Takes successive samples of one cluster.
 #[derive(Debug)]
@@ -53,6 +57,8 @@ pub struct Sample {
     pub controller: Option<BrokerId>,
     /// The address of each broker.
     pub brokers: BTreeMap<BrokerId, String>,
+    /// Those of the brokers that do not respond.
+    pub unreachable: Vec<BrokerId>,
     /// The replica counts of each broker.
     pub counts: BTreeMap<BrokerId, ReplicaCounts>,
     /// The bytes of all replicas on each broker that reported them.
@@ -229,15 +235,7 @@ impl Sampler {
             }
         };
 
-        // Without a quorum, the metadata cannot change and still lists stopped nodes as leaders and
-        // in sync.
-        for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-            if partition.leader.is_some_and(|leader| stopped.contains(&leader)) {
-                partition.leader = None;
-            }
-            partition.in_sync = partition.synced().filter(|id| !stopped.contains(id)).collect();
-        }
-
+        remove_from_partitions(&mut cluster, stopped);
         let mut sample = Sample {
             at: self.started.elapsed(),
             controller: cluster.controller,
@@ -248,14 +246,34 @@ impl Sampler {
                 .collect_map(),
             ..Sample::default()
         };
-        for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
-            count_partition(&mut sample, partition);
-        }
 
         let topics: Vec<&TopicInfo> =
             cluster.topics.values().filter(|topic| self.filter.matches(topic)).collect();
-        sample_topics(&self.admin, &topics, &mut sample).await;
+        let (brokers, ()) = tokio::join!(
+            probe_brokers(&self.client, &cluster, PROBE_TIMEOUT),
+            sample_topics(&self.admin, &topics, &mut sample)
+        );
+        for (id, broker) in brokers {
+            if broker.state == BrokerState::Unreachable {
+                sample.unreachable.push(id);
+            }
+        }
+
+        // The sampled topics keep these leaders, which may still take writes from other clients.
+        remove_from_partitions(&mut cluster, &sample.unreachable);
+        for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
+            count_partition(&mut sample, partition);
+        }
         sample
+    }
+}
+
+/// Removes brokers as leaders and from the ISRs. The metadata lists a dead broker there until a
+/// controller fences it.
+pub(super) fn remove_from_partitions(cluster: &mut client::Cluster, brokers: &[BrokerId]) {
+    for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+        partition.leader.take_if(|leader| brokers.contains(leader));
+        partition.in_sync = partition.synced().filter(|id| !brokers.contains(id)).collect();
     }
 }
 

@@ -9,7 +9,7 @@ use super::error::Result;
 use super::request::PageRequest;
 
 /// The parameters that select the rows of a list. Links that sort it or turn its pages keep them.
-pub const LIST_PARAMS: &[&str] = &["name", "q", "internal", "broker"];
+pub const LIST_PARAMS: &[&str] = &["name", "q", "internal", "broker", "user"];
 const ROWS_PER_PAGE: usize = 100;
 
 /// Returns the indexes of the rows on the requested page, and the context of the `pager` macro.

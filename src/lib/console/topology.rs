@@ -1,4 +1,4 @@
-//! Current metadata and offsets, combined with the process states of a local cluster.
+//! Current metadata and offsets, checked against the brokers that respond.
 
 use std::time::Duration;
 
@@ -7,18 +7,73 @@ use serde_json::Value;
 
 use super::Console;
 use super::error::{PageError, Result};
+use super::sampler::{PROBE_TIMEOUT, remove_from_partitions};
 use crate::client::{Admin, Client, Cluster, Isolation, TopicInfo, Topics};
 use crate::cluster::{self, ClusterState};
+use crate::tools::admin::health::{self, BrokerState, Brokers, Controller};
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
-use crate::types::BrokerId;
+use crate::types::TopicId;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Fetches metadata that lists only live brokers and replicas, and names the active controller if
-/// there is one.
+/// A cluster as `klog cluster health` judges it.
+pub struct Topology {
+    /// The metadata, without the brokers that do not respond and their leaderships.
+    pub cluster: Cluster,
+    pub controller: Controller,
+    pub brokers: Brokers,
+}
+
+impl Topology {
+    /// Returns whether the leaders and ISRs in the metadata may differ from the real ones.
+    pub fn may_be_outdated(&self) -> bool {
+        matches!(self.controller, Controller::Absent) || self.brokers.has_unreachable()
+    }
+
+    /// Explains why the metadata may be outdated, in one message.
+    pub fn warning(&self) -> Option<String> {
+        if !self.may_be_outdated() {
+            return None;
+        }
+        let mut lines = vec![
+            match self.controller {
+                Controller::Absent => "No controller responds, so the metadata may be outdated.",
+                Controller::Active(_) | Controller::Unknown(_) => "The metadata may be outdated.",
+            }
+            .to_owned(),
+        ];
+        for id in self.brokers.ids(BrokerState::Unreachable) {
+            let problem = self.brokers.all[&id].problem().unwrap_or_default();
+            lines.push(format!("Node {id} is {problem}"));
+        }
+        Some(lines.join("\n"))
+    }
+
+    pub fn health<'a>(&self, topics: impl IntoIterator<Item = &'a TopicInfo>) -> Health {
+        let mut health = Health { may_be_outdated: self.may_be_outdated(), ..Health::default() };
+        for partition in topics.into_iter().flat_map(|topic| &topic.partitions) {
+            health.partitions += 1;
+            health.under_replicated +=
+                usize::from(partition.in_sync.len() < partition.replicas.len());
+            health.offline += usize::from(partition.is_leaderless());
+        }
+        health
+    }
+}
+
+/// Counts partitions by health.
+#[derive(Default, serde::Serialize)]
+pub struct Health {
+    partitions: usize,
+    pub under_replicated: usize,
+    pub offline: usize,
+    may_be_outdated: bool,
+}
+
+/// Fetches the metadata, and probes the controller and the brokers.
 ///
 /// Reads the state file of the local cluster, if any. May move the shared client to another broker.
-pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster>> {
+pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Topology>> {
     Box::pin(async move {
         if local_state(console).is_some_and(|state| state.live_ids().is_empty()) {
             return Err(PageError::unavailable(
@@ -26,27 +81,24 @@ pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Resu
                 "No node is running. Use the Start buttons in the cluster overview.",
             ));
         }
-        let admin = console.client().await?.admin();
-        // This also moves the client away from an isolated broker, whose metadata is stale.
-        let quorum = tokio::time::timeout(QUORUM_TIMEOUT, admin.describe_quorum()).await;
-        let mut cluster = admin.live_metadata(topics).await?;
-        match quorum {
-            // Under KRaft, Metadata names an arbitrary broker as the controller.
-            Ok(Ok(quorum)) => cluster.controller = quorum.leader,
-            Ok(Err(error)) if !error.is_retriable() => {}
-            Ok(Err(_)) | Err(_) => cluster.controller = None,
-        }
-        // Without a controller, the metadata keeps listing dead nodes.
-        let nodes = local_state(console).map(|state| state.nodes).unwrap_or_default();
-        let dead: Vec<BrokerId> =
-            nodes.iter().filter(|node| node.alive().is_none()).map(|node| node.id()).collect();
-        cluster.brokers.retain(|id, _| !dead.contains(id));
-        for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
-            partition.in_sync = partition.synced().filter(|id| !dead.contains(id)).collect();
-            partition.leader.take_if(|leader| dead.contains(leader));
-        }
-        Ok(cluster)
+        let client = console.client().await?;
+        let quorum = health::fetch_quorum(client, QUORUM_TIMEOUT).await;
+        let mut cluster = client.admin().live_metadata(topics).await?;
+        let controller = Controller::of(quorum, &cluster);
+        let brokers = Brokers::fetch(client, &cluster, PROBE_TIMEOUT).await;
+
+        let up = brokers.ids(BrokerState::Up);
+        cluster.brokers.retain(|id, _| up.contains(id));
+        remove_from_partitions(&mut cluster, &brokers.ids(BrokerState::Unreachable));
+        Ok(Topology { cluster, controller, brokers })
     })
+}
+
+/// Describes a cluster of which no broker responds, with the brokers that it last had.
+pub fn unreachable(console: &Console) -> Topology {
+    let known = console.client.get().map(Client::cluster).unwrap_or_default();
+    let brokers = Brokers::unreachable(&known);
+    Topology { cluster: Cluster::default(), controller: Controller::Absent, brokers }
 }
 
 pub fn local_state(console: &Console) -> Option<ClusterState> {
@@ -86,23 +138,17 @@ pub fn watermarks(client: &Client, topics: &[&TopicInfo]) -> BoxFuture<'static, 
     })
 }
 
-/// Counts partitions by health.
-#[derive(Default, serde::Serialize)]
-pub struct Health {
-    partitions: usize,
-    pub under_replicated: usize,
-    pub offline: usize,
+/// Formats a topic id for a form or a link. It is empty if the brokers have none.
+pub fn id_text(id: Option<TopicId>) -> String {
+    id.map(|id| id.to_string()).unwrap_or_default()
 }
 
-impl Health {
-    pub fn of<'a>(topics: impl IntoIterator<Item = &'a TopicInfo>) -> Health {
-        let mut health = Health::default();
-        for partition in topics.into_iter().flat_map(|topic| &topic.partitions) {
-            health.partitions += 1;
-            health.under_replicated +=
-                usize::from(partition.in_sync.len() < partition.replicas.len());
-            health.offline += usize::from(partition.is_leaderless());
-        }
-        health
+/// Fails unless `topic` is the one whose [`id_text`] a page was given.
+pub fn check_id(given: &str, topic: &TopicInfo) -> Result<()> {
+    if given == id_text(topic.id) {
+        return Ok(());
     }
+    let name = &topic.name;
+    let message = format!("topic '{name}' was deleted and recreated after the page was loaded");
+    Err(PageError::conflict(message))
 }

@@ -7,7 +7,7 @@ use klog::client::{
 };
 use klog::internal::client::CLUSTER_NAME;
 use klog::internal::tools::admin::acls::{
-    ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
+    ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of, user_of,
 };
 use serde::Serialize;
 
@@ -212,7 +212,6 @@ fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
     let users = args.principals();
     let resources = args.resources();
     let is_relevant = |acl: &Acl| {
-        let all_users = acl.rule.principal.strip_prefix(USER_PREFIX) == Some(ANY);
         let covers = |(kind, name): &(ResourceKind, &str)| {
             let is_within = *kind == acl.kind
                 && name.strip_suffix(ANY).is_some_and(|prefix| acl.name.starts_with(prefix));
@@ -222,7 +221,7 @@ fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
                 || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }
                     .fits(acl)
         };
-        (users.is_empty() || all_users || users.iter().any(|user| is_for(acl, user)))
+        (users.is_empty() || users.iter().any(|user| applies_to_user(acl, user)))
             && (resources.is_empty() || resources.iter().any(covers))
     };
 
@@ -373,13 +372,6 @@ impl FilterArgs {
             .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
         named.chain(self.cluster.then_some((ResourceKind::Cluster, CLUSTER_NAME))).collect()
     }
-}
-
-/// Returns whether `acl` is for `principal`. Other clients can create ACLs for principals that are
-/// not users, such as `Group:ops`.
-fn is_for(acl: &Acl, principal: &str) -> bool {
-    principal == acl.rule.principal
-        || principal.strip_prefix(USER_PREFIX) == Some(&acl.rule.principal)
 }
 
 /// Returns whether `acl` has exactly this resource pattern.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition};
 use crate::client::connection::api_versions_request;
-use crate::client::{Effect, Outcome, Target, Topics};
+use crate::client::{ConnectionClass, Effect, Outcome, Target, Topics};
 use crate::protocol::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
 use crate::protocol::api::k55_describe_quorum::{
     DescribeQuorumRequest, RequestPartition, RequestTopic, ResponseCurrentVoter, ResponseObserver,
@@ -161,6 +161,14 @@ impl Admin {
         quorum.voters.order_by_key(|voter| voter.id);
         quorum.observers.order_by_key(|observer| observer.id);
         Ok(quorum)
+    }
+
+    /// Checks that a broker responds.
+    #[doc(hidden)]
+    pub async fn probe(&self, broker: BrokerId) -> Result<(), ClientError> {
+        let request = api_versions_request();
+        let call = self.client.request(Target::Broker(broker), &request);
+        call.class(ConnectionClass::Probe).send().await.map(drop)
     }
 
     /// Returns the features that a broker supports, and their finalized levels in the cluster.

@@ -1,6 +1,7 @@
 // The entry point: the theme switch, the copy button and keyboard shortcuts.
 
 import { find, labelCells, toast } from "./dom.js";
+import "./export.js";
 import "./forms.js";
 import "./records.js";
 

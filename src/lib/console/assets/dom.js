@@ -2,6 +2,9 @@
 
 const TOAST_MS = 6000;
 
+/** An error that the console has reported, as opposed to one of the network or a proxy. */
+export class ConsoleError extends Error {}
+
 /**
  * Returns an element that the template is known to contain.
  * @param {string} selector
@@ -39,7 +42,7 @@ export function paragraph(className, textContent) {
 export function toast(message, tone = "good") {
   const element = paragraph(`notice ${tone}`, message);
   find("#toasts").replaceChildren(element);
-  setTimeout(() => element.remove(), tone === "good" ? TOAST_MS : 3 * TOAST_MS);
+  setTimeout(() => element.remove(), tone === "good" && !message.includes("\n") ? TOAST_MS : 3 * TOAST_MS);
 }
 
 /**
@@ -51,8 +54,9 @@ export async function request(url, options = {}) {
   // This Accept header selects the format of errors.
   const response = await fetch(url, { ...options, headers: { accept: "application/json" } });
   if (response.ok) return response;
-  const body = await response.json().catch(() => ({ error: `the request failed with HTTP status ${response.status}` }));
-  throw new Error(body.error);
+  const body = await response.json().catch(() => null);
+  if (body) throw new ConsoleError(body.error);
+  throw new Error(`the request failed with HTTP status ${response.status}`);
 }
 
 /** @param {unknown} error */

@@ -1,9 +1,10 @@
 // Submits forms in the background, so that an error keeps the input, and updates their equivalent command.
 
-import { find, messageOf, request, setText, toast, urlOf } from "./dom.js";
+import { ConsoleError, find, messageOf, request, setText, toast, urlOf } from "./dom.js";
 import { refresh } from "./live.js";
 
 const DEBOUNCE_MS = 150;
+const UNKNOWN_OUTCOME = "The outcome is unknown: the change may still take effect, so check before you repeat it.";
 let debounce = 0;
 let preview = new AbortController();
 
@@ -24,7 +25,7 @@ function fieldsOf(form) {
 async function post(url, fields, signal) {
   const reply = await (await request(url, { method: "POST", body: new URLSearchParams(fields), signal })).json();
   // A long operation can fail after its response has started.
-  if (reply.error) throw new Error(reply.error);
+  if (reply.error) throw new ConsoleError(reply.error);
   return reply;
 }
 
@@ -52,8 +53,9 @@ async function submit(form, button) {
     else if (reply.message) toast(reply.message);
     if (document.querySelector("[data-live]")) refresh();
   } catch (error) {
-    if (alert) alert.textContent = messageOf(error);
-    else toast(messageOf(error), "bad");
+    const message = messageOf(error) + (error instanceof ConsoleError ? "" : `\n${UNKNOWN_OUTCOME}`);
+    if (alert) alert.textContent = message;
+    else toast(message, "bad");
   }
   button.ariaBusy = null;
 }
@@ -117,7 +119,12 @@ document.addEventListener("submit", (event) => {
   const { target: form, submitter } = event;
   if (!(form instanceof HTMLFormElement) || form.method !== "post") return;
   event.preventDefault();
-  if (submitter && !submitter.ariaBusy) submit(form, submitter);
+  if (submitter && !submitter.ariaBusy && !submitter.ariaDisabled) submit(form, submitter);
+});
+
+// After the first click of a double click, another button may be under the pointer.
+document.addEventListener("click", (event) => {
+  if (event.detail > 1 && event.target instanceof Element && event.target.closest("[data-live] form[method=post] button")) event.preventDefault();
 });
 
 for (const form of document.forms) {

@@ -2,6 +2,14 @@
 
 import { find, messageOf, parse, request, setText } from "./dom.js";
 
+/** How long a button ignores clicks after it has got another action, because they were meant for the old one. */
+const SETTLE_MS = 1000;
+/** A page is marked as old once its update has taken this long. */
+const OVERDUE_MS = 5000;
+/** The attributes that scripts own. */
+const OWN_ATTRIBUTES = ["aria-busy", "aria-disabled"];
+
+let updatedAt = new Date();
 let timer = 0;
 let pending = new AbortController();
 let intervalMs = Number(find("#main").dataset.refreshMs);
@@ -23,8 +31,12 @@ function patch(current, next) {
     if (!selection || selection.isCollapsed || !selection.containsNode(current, true)) current.nodeValue = next.nodeValue;
     return;
   }
+  if (current.getAttribute("formaction") !== next.getAttribute("formaction")) {
+    current.ariaDisabled = "true";
+    setTimeout(() => (current.ariaDisabled = null), SETTLE_MS);
+  }
   for (const name of current.getAttributeNames()) {
-    if (!next.hasAttribute(name) && name !== "aria-busy") current.removeAttribute(name);
+    if (!next.hasAttribute(name) && !OWN_ATTRIBUTES.includes(name)) current.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) {
     if (current.getAttribute(name) !== value) current.setAttribute(name, value);
@@ -48,6 +60,11 @@ function schedule() {
   if (region) timer = setTimeout(refresh, Number(region.getAttribute("data-live")) || intervalMs);
 }
 
+/** @param {string} cause */
+function markStale(cause) {
+  setText("#stale", `Showing the last known state, from ${updatedAt.toISOString().slice(11, 19)} UTC, and retrying.\n${cause}`);
+}
+
 /** Updates the page now. An error page reloads once its URL works again. */
 export async function refresh() {
   clearTimeout(timer);
@@ -56,17 +73,24 @@ export async function refresh() {
   pending = new AbortController();
   const { signal } = pending;
   const region = document.querySelector("[data-live]");
+  const isMarked = () => find("#stale").hasChildNodes();
+  const overdue = setTimeout(() => region && !isMarked() && markStale("Waiting for the brokers."), OVERDUE_MS);
   try {
     const next = parse(await (await request(location.href, { signal })).text());
     if (!region) return location.reload();
     patch(region, find("[data-live]", next));
     for (const selector of ["#command", ".target"]) patch(find(selector), find(selector, next));
+    // Without a node in its URL, the Brokers page shows the first one that is up.
+    if (document.querySelector(".tabs")) patch(find(".tabs"), find(".tabs", next));
+    updatedAt = new Date();
     intervalMs = Number(find("#main", next).dataset.refreshMs);
     setText("#stale", "");
   } catch (error) {
     if (signal.aborted) return;
-    if (region) setText("#stale", `Showing the last known state and retrying.\n${messageOf(error)}`);
+    if (region) markStale(messageOf(error));
     else setText("#error", messageOf(error));
+  } finally {
+    clearTimeout(overdue);
   }
   schedule();
 }

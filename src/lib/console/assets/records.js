@@ -3,21 +3,25 @@
 import { find, messageOf, paragraph, parse, request, setText, urlOf } from "./dom.js";
 
 /**
- * One line of the stream. If `error` is set, only `retry` is too.
+ * One line of the stream. If `error` is set, only `retry` is too. The last line of a search has only `later_matches` and `is_counted`.
  * @typedef {object} ScanEvent
- * @property {string} rows HTML of the next rows
+ * @property {string} rows HTML of the next rows, and of the gaps that follow them
  * @property {number} scanned offsets read so far
  * @property {number} total offsets in the range
- * @property {string | null} cursor where the next page starts, if anything is left
+ * @property {Record<string, string> | null} next the parameters that continue the list or the tail, if anything is left
  * @property {string[]} warnings
  * @property {boolean} done whether this page has ended; in a live tail, a newer page follows
  * @property {boolean} full whether the page ended because it has enough rows
+ * @property {number} [later_matches] matches that were counted after this page
+ * @property {boolean} [is_counted] whether the count reached the end of the range
  * @property {string} [error]
  * @property {boolean} [retry] whether the error is temporary
  */
 
-const TAIL_ROWS_MAX = 200;
+const TAIL_ROWS_MAX = 300;
 const RETRY_MS = 2000;
+/** A live tail sends an event more often than this, even if no record arrives. */
+const SILENCE_MS = 6000;
 /** @type {Record<string, string>} */
 const PLACEHOLDERS = { header: "NAME or NAME:REGEX", jq: "select(.value.total > 10)" };
 
@@ -25,6 +29,10 @@ const params = new URLSearchParams(location.search);
 const isTail = Boolean(params.get("tail"));
 const isOldestFirst = params.get("order") === "oldest" && !isTail;
 let scan = new AbortController();
+/** @type {Record<string, string> | null} Where the live tail continues, once it has shown its first page. */
+let position = null;
+/** @type {Element[]} The rows after that position, or all rows if there is none. */
+let unfinished = [];
 
 /**
  * @param {"scanning" | "live" | "paused" | "hidden" | "done" | "failed"} state
@@ -35,6 +43,7 @@ function setState(state, status) {
   setText("#scan-status", status);
   find("#toggle").hidden = !isTail && !isRunning();
   if (isTail) setText("#toggle", isRunning() ? "Pause" : "Resume");
+  if (isTail) find("#restart").hidden = state !== "failed";
   find("#next").hidden = isRunning() || !find("#next").hasAttribute("href");
 }
 
@@ -47,7 +56,7 @@ function isRunning() {
  * @returns {AsyncGenerator<ScanEvent>}
  */
 async function* events(signal) {
-  const response = await request(`${find("#records").dataset.scan}?${params}`, { signal });
+  const response = await request(`${find("#records").dataset.scan}?${new URLSearchParams({ ...Object.fromEntries(params), ...position })}`, { signal });
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let partial = "";
   while (reader) {
@@ -59,17 +68,50 @@ async function* events(signal) {
   }
 }
 
+/**
+ * @param {number} count
+ * @param {string} one
+ * @param {string} many
+ */
+function countOf(count, one, many) {
+  return `${count.toLocaleString("en")} ${count === 1 ? one : many}`;
+}
+
+/** Returns the number of records on this page and on those that led to it. */
+function foundSoFar() {
+  return (Number(params.get("found")) || 0) + find("#rows").childElementCount;
+}
+
 /** @param {ScanEvent} event */
-function showProgress({ scanned, total, cursor, done, full }) {
-  const count = find("#rows").childElementCount;
-  const next = find("#next");
-  const [order, label, name] = isOldestFirst ? ["oldest first", "Newer", "after"] : ["newest first", "Older", "before"];
-  next.textContent = full ? label : "Continue the search";
-  if (cursor && !isTail) next.setAttribute("href", `?${new URLSearchParams({ ...Object.fromEntries(params), [name]: cursor })}`);
-  else next.removeAttribute("href");
+function showProgress({ scanned, total, next, done, full }) {
+  const link = find("#next");
+  const [order, label] = isOldestFirst ? ["oldest first", "Newer"] : ["newest first", "Older"];
+  link.textContent = full ? label : "Continue the search";
+  if (next && !isTail) link.setAttribute("href", `?${new URLSearchParams({ ...Object.fromEntries(params), ...next, found: String(foundSoFar()) })}`);
+  else link.removeAttribute("href");
   find("#progress").setAttribute("value", String(scanned / (total || 1)));
   const progress = params.get("q") ? `searched ${scanned.toLocaleString("en")} of ${total.toLocaleString("en")} offsets` : order;
-  setState(done ? "done" : "scanning", `${count} ${count === 1 ? "record" : "records"} · ${progress}`);
+  const count = find("#rows").querySelectorAll(".record").length;
+  setState(done ? "done" : "scanning", `${countOf(count, "record", "records")} · ${progress}`);
+}
+
+/** @param {ScanEvent} event */
+function showTotal({ later_matches = 0, is_counted }) {
+  const total = `${countOf(foundSoFar() + later_matches, "match", "matches")} in total`;
+  const status = find("#scan-status").textContent ?? "";
+  // A warning means that some records were not searched.
+  const isExact = is_counted && !find("#scan-warnings").textContent;
+  setState("done", `${is_counted ? status.split(" · ")[0] : status} · ${isExact ? total : `at least ${total}`}`);
+}
+
+/** @param {ScanEvent} event */
+function finishTailPage({ next }) {
+  position = next;
+  unfinished = [];
+  for (const row of [...find("#rows").children].slice(TAIL_ROWS_MAX)) {
+    if (!row.matches(":focus-within") && !getSelection()?.containsNode(row, true)) row.remove();
+  }
+  setState("live", "Live");
 }
 
 async function start() {
@@ -77,35 +119,41 @@ async function start() {
   scan = new AbortController();
   const { signal } = scan;
   const rows = find("#rows");
-  let isFirstEvent = true;
-  let isFollowing = false;
+  /** The rows of an interrupted page, which the server sends again. */
+  let repeated = unfinished;
   /** @type {Element | null} The rows of the current page go before this one. */
-  let previousPage = null;
+  let previousPage = [...rows.children].find((row) => !repeated.includes(row)) ?? null;
+  let silence = 0;
+  let willRetry = false;
   setState("scanning", "Loading records…");
   try {
     for await (const event of events(signal)) {
-      if (event.retry) setTimeout(() => signal.aborted || start(), RETRY_MS);
+      clearTimeout(silence);
+      willRetry = Boolean(event.retry);
       if (event.error) throw new Error(event.error);
-      if (isFirstEvent) rows.replaceChildren();
-      isFirstEvent = false;
-      for (const row of [...parse(event.rows).children]) rows.insertBefore(row, previousPage);
+      if (event.later_matches !== undefined) return showTotal(event);
+      for (const row of repeated) row.remove();
+      repeated = [];
+      const added = [...parse(event.rows).children];
+      for (const row of added) rows.insertBefore(row, previousPage);
+      unfinished = [...unfinished.filter((row) => row.isConnected), ...added];
       setText("#scan-error", "");
       setText("#scan-warnings", event.warnings.join("\n"));
-      find("#no-rows").hidden = rows.hasChildNodes() || !(isFollowing || (event.done && !event.cursor));
-      if (!isFollowing) showProgress(event);
+      find("#no-rows").hidden = rows.hasChildNodes() || !(position || (event.done && (isTail || !event.next)));
+      if (!position) showProgress(event);
       if (!isTail || !event.done) continue;
 
-      if (isFollowing && event.cursor) rows.insertBefore(paragraph("gap", "Skipped records to keep up"), previousPage);
-      for (const row of [...rows.children].slice(TAIL_ROWS_MAX)) {
-        if (!row.matches(":focus-within") && !getSelection()?.containsNode(row, true)) row.remove();
-      }
-      [isFollowing, previousPage] = [true, rows.firstElementChild];
-      setState("live", "Live");
+      finishTailPage(event);
+      previousPage = rows.firstElementChild;
+      silence = setTimeout(() => signal.aborted || setState("scanning", "Waiting for the brokers…"), SILENCE_MS);
     }
+    if (isRunning() && !signal.aborted) throw new Error("the console closed the connection");
   } catch (error) {
     if (signal.aborted) return;
+    clearTimeout(silence);
     setText("#scan-error", messageOf(error));
-    setState("failed", "Stopped by an error");
+    setState("failed", willRetry ? "Interrupted · retrying" : "Stopped by an error");
+    if (willRetry) setTimeout(() => signal.aborted || start(), RETRY_MS);
   }
 }
 
@@ -113,6 +161,16 @@ async function start() {
 function stop(state) {
   scan.abort();
   setState(state, isTail ? "Paused" : `Cancelled · ${find("#scan-status").textContent}`);
+}
+
+/** Makes the links that start a tail or an export select what the form shows, even before it is submitted. */
+function updateLinks() {
+  const fields = [...new FormData(/** @type {HTMLFormElement} */ (find("form.query")))];
+  const selection = fields.filter(([name, value]) => name !== "tail" && value).map(([name, value]) => [name, String(value)]);
+  for (const link of document.querySelectorAll("a[data-query]")) {
+    const own = new URLSearchParams(link.getAttribute("data-query") ?? "");
+    if (link instanceof HTMLAnchorElement) link.search = String(new URLSearchParams([...own, ...selection]));
+  }
 }
 
 /** @param {Event} event */
@@ -141,6 +199,7 @@ if (document.querySelector("#search-in")) {
 
 if (document.querySelector("#records")) {
   find("#toggle").addEventListener("click", () => (isRunning() ? stop("paused") : start()));
+  find("form.query").addEventListener("input", updateLinks);
   find("#rows").addEventListener("toggle", loadDetail, true);
   // Browsers allow six connections per host, so tails in background tabs must not hold one.
   document.addEventListener("visibilitychange", () => {

@@ -20,13 +20,18 @@ const RESOURCES: [(ResourceKind, &str); 4] = [
 ];
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
-    let command = request.command("acl list");
+    let user = request.text("user");
+    let command = request.command("acl list").flag("--user", user);
     let mut listed = match request.console.client().await?.admin().describe_acls().await {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
             return render::page(request, "acls", json!({ "command": command }));
         }
         listed => listed?,
     };
+    if !user.is_empty() {
+        let principal = acls::principal_of(user);
+        listed.retain(|acl| acls::applies_to_user(acl, &principal));
+    }
     listed.retain(|acl| {
         request.filter_matches(&acl.rule.principal)
             || request.filter_matches(&acls::display_name(acl))

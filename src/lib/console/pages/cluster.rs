@@ -6,13 +6,15 @@ use std::process::Stdio;
 use axum::response::Response;
 use serde_json::{Value, json};
 
-use crate::client::{Cluster, Topics};
+use crate::client::Topics;
 use crate::cluster::{Home, State, VARIABLE};
 use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
+use crate::console::history::Series;
 use crate::console::request::PageRequest;
-use crate::console::topology::{self, Health};
+use crate::console::topology::{self, Topology};
 use crate::console::{Console, TOKEN_VARIABLE, chart, login, render, table};
+use crate::tools::admin::health::{BrokerState, Controller};
 use crate::types::BrokerId;
 
 const CHART_WIDTH: u32 = 540;
@@ -28,57 +30,66 @@ const ACTIONS: [(&str, &str); 6] = [
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
-    let (cluster, unreachable) = match topology::fetch(console, Topics::All).await {
-        Ok(cluster) => (cluster, None),
-        // The buttons that start the nodes must stay available.
-        Err(error) if console.config.local.is_some() => (Cluster::default(), Some(error.message)),
-        Err(error) => return Err(error),
+    let (topology, unreachable) = match topology::fetch(console, Topics::All).await {
+        Ok(topology) => (topology, None),
+        Err(error) => {
+            let last_known = topology::unreachable(console);
+            let is_outage = error.is_temporary() && !last_known.brokers.all.is_empty();
+            // The buttons that start the nodes of a local cluster must stay available.
+            if !is_outage && console.config.local.is_none() {
+                return Err(error);
+            }
+            (last_known, Some(error.message))
+        }
     };
-    let records = console.history.samples().records.points();
-    let bytes = console.history.samples().bytes.points();
-    let latest = |points: &[(f64, f64)]| {
-        if unreachable.is_some() { None } else { points.last().map(|(_, value)| *value) }
+    let cluster = &topology.cluster;
+    let period = console.history.period();
+    let throughput = |series: &Series, label: fn(f64) -> String| -> Result<Value> {
+        let latest = series.latest(period).filter(|_| !topology.brokers.has_unreachable());
+        Ok(json!({ "latest": latest, "svg": chart::area(&series.points(), CHART_WIDTH, label)? }))
+    };
+    let records = throughput(&console.history.samples().records, render::compact)?;
+    let bytes = throughput(&console.history.samples().bytes, render::size)?;
+    let controller = match &topology.controller {
+        Controller::Active(id) => json!({ "id": id.get() }),
+        Controller::Absent => json!({ "is_absent": true }),
+        Controller::Unknown(error) => json!({ "error": error }),
     };
     let context = json!({
         "command": request.command("top"),
         "id": cluster.id,
         "unreachable": unreachable,
-        "controller": cluster.controller.map(BrokerId::get),
+        "outdated": topology.warning(),
+        "controller": controller,
         "live_count": cluster.brokers.len(),
         "topics_count": cluster.topics.values().filter(|topic| !topic.internal).count(),
-        "health": Health::of(cluster.topics.values()),
-        "nodes": table::sorted(request, nodes(console, &cluster)),
-        "records": {
-            "latest": latest(&records),
-            "svg": chart::area(&records, CHART_WIDTH, render::compact)?,
-        },
-        "bytes": {
-            "latest": latest(&bytes),
-            "svg": chart::area(&bytes, CHART_WIDTH, render::size)?,
-        },
+        "health": topology.health(cluster.topics.values()),
+        "nodes": table::sorted(request, nodes(console, &topology)),
+        "records": records,
+        "bytes": bytes,
     });
     render::page(request, "cluster", context)
 }
 
-/// Describes every node that is live, holds a replica or belongs to the local cluster.
-pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
+/// Describes every node that is registered, holds a replica or belongs to the local cluster.
+pub fn nodes(console: &Console, topology: &Topology) -> Vec<Value> {
+    let cluster = &topology.cluster;
     let local = topology::local_state(console);
     let partitions = || cluster.topics.values().flat_map(|topic| &topic.partitions);
-    let mut ids: BTreeSet<BrokerId> = partitions()
-        .flat_map(|partition| &partition.replicas)
-        .chain(cluster.brokers.keys())
-        .copied()
-        .collect();
+    let mut ids: BTreeSet<BrokerId> = topology.brokers.all.keys().copied().collect();
     ids.extend(local.iter().flat_map(|state| state.ids()));
     let isolated = local.as_ref().map(|state| state.isolated_ids()).unwrap_or_default();
     let describe = |id: BrokerId| {
         let broker = cluster.brokers.get(&id);
+        let health = topology.brokers.all.get(&id);
+        let is_unreachable = health.is_some_and(|it| it.state == BrokerState::Unreachable);
         let node = local.as_ref().and_then(|state| state.node(id).ok());
         let process = node.map(|node| node.state());
         let state = match process {
             Some(state) if state != State::Running => state.to_string(),
             _ if isolated.contains(&id) => "isolated".to_owned(),
             _ if broker.is_some() => "running".to_owned(),
+            _ if is_unreachable => "unreachable".to_owned(),
             _ => "offline".to_owned(),
         };
         let has_fault = local.as_ref().is_some_and(|state| {
@@ -98,7 +109,8 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
             ]
         });
         let address =
-            broker.map(|broker| broker.address.clone()).or(node.map(|node| node.address()));
+            health.and_then(|health| health.address.clone()).or(node.map(|node| node.address()));
+        let size = console.history.samples().broker_sizes.get(&id).copied();
         json!({
             "id": id.get(),
             "state": state,
@@ -107,7 +119,7 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
             "leaders": partitions().filter(|partition| partition.leader == Some(id)).count(),
             "in_sync": partitions().filter(|partition| partition.in_sync.contains(&id)).count(),
             "replicas": partitions().filter(|partition| partition.replicas.contains(&id)).count(),
-            "size": console.history.samples().broker_sizes.get(&id),
+            "size": broker.and(size),
             "actions": actions,
         })
     };

@@ -11,11 +11,15 @@ use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::{render, table, topology};
+use crate::tools::admin::health::{BrokerHealth, BrokerState, Brokers, Registrations};
 use crate::tools::admin::topic_config::{
-    DESCRIBE_TIMEOUT, is_set_by, lowers_retention, may_retain_less, policy_of, value_after,
+    DESCRIBE_TIMEOUT, in_config_unit, is_set_by, lowers_retention, may_retain_less, policy_of,
+    value_after,
 };
 use crate::types::BrokerId;
 use crate::types::OrderBy as _;
+
+const NODE_DOWN: &str = "The node is down";
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let (mut entries, mut context) = fetch(request).await?;
@@ -53,24 +57,29 @@ async fn fetch(request: &PageRequest) -> Result<(Vec<ConfigEntry>, Value)> {
             json!({ "command": command, "path": format!("topics/{name}/configs") }),
         )
     } else {
-        let brokers = fetch_live_brokers(request).await?;
-        let broker = selected_broker(request, &brokers)?;
+        let topology = topology::fetch(&request.console, Topics::All).await?;
+        let broker = selected_broker(request, &topology.brokers)?;
         let command = with_config(
             request
                 .command("config get")
                 .flag("--broker", &broker.to_string())
                 .switch("-v", !request.has("config")),
         );
-        let brokers = Vec::from_iter(brokers.iter().map(|id| id.get()));
-        (
-            ConfigResource::broker(broker),
-            json!({
-                "command": command,
-                "path": "configs",
-                "broker": broker.get(),
-                "brokers": brokers,
-            }),
-        )
+        let down = check_up(&topology.brokers, broker).err();
+        let context = json!({
+            "command": command,
+            "path": "configs",
+            "broker": broker.get(),
+            "brokers": Vec::from_iter(topology.brokers.all.keys().map(|id| id.get())),
+            "down": down.as_ref().map(|error| &error.message),
+            "outdated": topology.warning(),
+        });
+        match down {
+            Some(error) if request.has("config") => return Err(error),
+            // The list keeps the tabs that lead to the other nodes.
+            Some(_) => return Ok((Vec::new(), context)),
+            None => (ConfigResource::broker(broker), context),
+        }
     };
 
     let admin = request.console.client().await?.admin();
@@ -78,14 +87,27 @@ async fn fetch(request: &PageRequest) -> Result<(Vec<ConfigEntry>, Value)> {
     Ok((entries, context))
 }
 
-async fn fetch_live_brokers(request: &PageRequest) -> Result<Vec<BrokerId>> {
-    Ok(topology::fetch(&request.console, Topics::None).await?.brokers.keys().copied().collect())
+/// Returns the node that the URL names, or else the first one that is up.
+fn selected_broker(request: &PageRequest, brokers: &Brokers) -> Result<BrokerId> {
+    let Some(wanted) = request.number::<i32>("broker")? else {
+        let up = brokers.ids(BrokerState::Up);
+        let first = up.first().or(brokers.all.keys().next()).copied();
+        return first.ok_or_else(|| PageError::unavailable(NODE_DOWN, "no node is online"));
+    };
+    let found = brokers.all.keys().copied().find(|id| id.get() == wanted);
+    found.ok_or_else(|| match brokers.registrations {
+        Registrations::Listed => PageError::not_found(format!("node {wanted} does not exist")),
+        Registrations::Unsupported | Registrations::Failed(_) => {
+            PageError::unavailable(NODE_DOWN, format!("node {wanted} is offline or does not exist"))
+        }
+    })
 }
 
-fn selected_broker(request: &PageRequest, live: &[BrokerId]) -> Result<BrokerId> {
-    let wanted = request.number::<i32>("broker")?;
-    let found = live.iter().copied().find(|id| wanted.is_none_or(|wanted| wanted == id.get()));
-    found.ok_or_else(|| PageError::not_found("this node is offline or does not exist"))
+fn check_up(brokers: &Brokers, id: BrokerId) -> Result<()> {
+    match brokers.all.get(&id).and_then(BrokerHealth::problem) {
+        Some(problem) => Err(PageError::unavailable(NODE_DOWN, format!("Node {id} is {problem}"))),
+        None => Ok(()),
+    }
 }
 
 pub async fn alter_topic(request: &PageRequest) -> Result<Response> {
@@ -133,8 +155,9 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
         );
     }
 
-    let live = fetch_live_brokers(request).await?;
-    let broker = selected_broker(request, &live)?;
+    let brokers = topology::fetch(&request.console, Topics::All).await?.brokers;
+    let broker = selected_broker(request, &brokers)?;
+    check_up(&brokers, broker)?;
     let (resource, source, affected, scope) = if is_for_node {
         (
             ConfigResource::broker(broker),
@@ -146,7 +169,7 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
         (
             ConfigResource { kind: ConfigKind::Broker, name: String::new() },
             ConfigSource::BrokerDefault,
-            live,
+            brokers.all.keys().copied().collect(),
             "all nodes".into(),
         )
     };
@@ -164,7 +187,8 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
         )));
     }
 
-    let (may_delete, notes) = Box::pin(effects(&admin, &affected, &change, source)).await;
+    let Effects { may_delete, notes, has_unchecked } =
+        Box::pin(effects(&admin, &brokers, &affected, &change, source)).await;
     let needs_confirmation = may_delete && !request.has("confirmed");
     admin.alter_configs(&resource, std::slice::from_ref(&change), needs_confirmation).await?;
     if needs_confirmation {
@@ -176,42 +200,69 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
             "on",
         );
     }
-    render::done(format!("Updated {name} for {scope}{notes}"), format!("/configs?broker={broker}"))
+    let message = if has_unchecked {
+        format!("Updated the cluster's default of {name}{notes}")
+    } else {
+        format!("Updated {name} for {scope}{notes}")
+    };
+    render::done(message, format!("/configs?broker={broker}"))
 }
 
-/// Returns whether a change may delete records on one of the brokers, and a line for each broker
-/// that it does not reach.
+/// What a change of a broker config does to the nodes.
+#[derive(Default)]
+struct Effects {
+    may_delete: bool,
+    /// A line for each node that the change may not reach.
+    notes: String,
+    has_unchecked: bool,
+}
+
 async fn effects(
     admin: &Admin,
-    brokers: &[BrokerId],
+    brokers: &Brokers,
+    affected: &[BrokerId],
     change: &AlterConfig,
     source: ConfigSource,
-) -> (bool, String) {
+) -> Effects {
     let admin = admin.clone().within(DESCRIBE_TIMEOUT);
-    let mut may_delete = false;
-    let mut notes = String::new();
+    let mut effects = Effects::default();
     let has_override = |entry: &ConfigEntry| {
         entry.name == change.name && entry.source == ConfigSource::Broker && entry.source != source
     };
-    for broker in brokers {
-        match admin.try_configs_of(ConfigResource::broker(*broker), true).await {
+    for broker in affected {
+        let entries = match check_up(brokers, *broker) {
+            Ok(()) => admin.try_configs_of(ConfigResource::broker(*broker), true).await,
+            Err(_) => None,
+        };
+        match entries {
             Some(entries) if entries.iter().any(has_override) => {
-                notes += &format!("\nNode {broker} keeps its own value")
+                effects.notes += &format!("\nNode {broker} keeps its own value");
             }
-            Some(entries) => may_delete |= lowers_retention(&entries, change, source),
-            None => may_delete |= change.name.starts_with("log."),
+            Some(entries) => effects.may_delete |= lowers_retention(&entries, change, source),
+            None => {
+                effects.may_delete |= change.name.starts_with("log.");
+                if source == ConfigSource::BrokerDefault {
+                    effects.has_unchecked = true;
+                    effects.notes += &format!(
+                        "\nNode {broker} could not be checked, because it does not respond. If it \
+                         has its own value, it keeps that"
+                    );
+                }
+            }
         }
     }
-    (may_delete, notes)
+    effects
 }
 
 fn change_of(request: &PageRequest) -> AlterConfig {
+    let name = request.text("config");
+    let value = request.text("value").trim();
     let op = if request.has("unset") {
         AlterOp::Delete
     } else {
-        AlterOp::Set(request.text("value").trim().to_owned())
+        AlterOp::Set(in_config_unit(name, value).unwrap_or_else(|| value.to_owned()))
     };
-    AlterConfig { name: request.text("config").to_owned(), op }
+    AlterConfig { name: name.to_owned(), op }
 }
 
 /// Returns `KEY=VALUE`, or the key of a config to unset.

@@ -10,8 +10,10 @@ use crate::client::GroupMember;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::history::Series;
 use crate::console::request::{PageRequest, encode};
-use crate::console::scan::query::in_utc;
+use crate::console::scan::query::position_argument;
 use crate::console::{chart, render, table, topology};
+use crate::records::offset_expr::parse_offset;
+use crate::records::offsets_csv::GroupOffsets;
 use crate::records::text::count_of;
 use crate::records::time::now_ms;
 use crate::tools::Reporter;
@@ -33,7 +35,7 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     let warnings = Warnings::default();
     let admin = topology::best_effort(client);
     let (listings, failed) = admin.list_groups().await?;
-    for (broker, error) in failed {
+    for (broker, error) in &failed {
         warnings.warn(&format!("The groups of node {broker} are missing: {error}"));
     }
 
@@ -53,6 +55,7 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     let context = json!({
         "command": request.command("group list"),
         "groups": rows,
+        "is_complete": failed.is_empty(),
         "pager": pager,
         "warnings": warnings.take(),
     });
@@ -64,7 +67,7 @@ pub async fn of_topic(request: &PageRequest) -> Result<Response> {
     let topic = topics::find(request).await?.name;
     let warnings = Warnings::default();
     let client = request.console.client().await?;
-    let (readers, _) =
+    let (readers, is_complete) =
         Box::pin(groups::readers(client, std::slice::from_ref(&topic), &warnings)).await?;
     let rows = readers.iter().map(|TopicReader { info, lag, .. }| {
         json!({
@@ -80,7 +83,7 @@ pub async fn of_topic(request: &PageRequest) -> Result<Response> {
     render::page(
         request,
         "topic_consumers",
-        json!({ "command": command, "groups": rows, "pager": pager, "warnings": warnings.take() }),
+        json!({ "command": command, "groups": rows, "is_complete": is_complete, "pager": pager, "warnings": warnings.take() }),
     )
 }
 
@@ -203,7 +206,7 @@ pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
     let command = request
         .command("group reset")
         .arg(&state.info.group)
-        .flag("--to", &in_utc(to))
+        .flag("--to", &position_argument(to))
         .flag("-t", scope.trim_end_matches(':'));
     let mut context =
         json!({ "command": command, "group": summary(&state, &LagSnapshot::default()), "to": to });
@@ -235,9 +238,13 @@ async fn plan_reset(
             vec![(topic.to_owned(), partition.map(|partition| BTreeSet::from([partition])))]
         }
     };
-    let target = ResetTarget::parse(&in_utc(to), now_ms()).map_err(|_| {
+    let argument = position_argument(to);
+    if let Ok(position) = parse_offset(&argument, now_ms()) {
+        position.reject_far_future(now_ms())?;
+    }
+    let target = ResetTarget::parse(&argument, now_ms()).map_err(|_| {
         let expected = "earliest, latest, an offset, a shift such as -100, or a past time such as \
-             @-1h or 2026-01-31 12:00";
+             -1h or 2026-01-31 12:00";
         PageError::invalid(format!("invalid position '{to}': use {expected}"))
     })?;
     let client = request.console.dedicated_client().await?;
@@ -261,15 +268,18 @@ pub async fn reset(request: &PageRequest) -> Result<Response> {
     let offsets = previewed
         .iter()
         .map(|(tp, _, offset)| TopicPartition::parse(tp).zip(Offset::new(*offset)))
-        .collect::<Option<_>>();
-    let target = ResetTarget::File {
-        name: "the preview".to_owned(),
-        offsets: offsets.ok_or_else(malformed)?,
-    };
+        .collect::<Option<GroupOffsets>>();
+    let offsets = offsets.ok_or_else(malformed)?;
+    let mut selected = BTreeMap::<String, BTreeSet<i32>>::new();
+    for tp in offsets.keys() {
+        selected.entry(tp.topic.to_string()).or_default().insert(tp.partition.get());
+    }
+    let topics = Vec::from_iter(selected.into_iter().map(|(name, indexes)| (name, Some(indexes))));
+    let target = ResetTarget::File { name: "the preview".to_owned(), offsets };
     let name = request.text("name");
     let client = request.console.dedicated_client().await?;
     let warnings = Warnings::default();
-    let plan = Box::pin(ResetPlan::new(&client, name, &target, &[], &warnings)).await?;
+    let plan = Box::pin(ResetPlan::new(&client, name, &target, &topics, &warnings)).await?;
     if planned_offsets(&plan) != previewed {
         return Err(PageError::conflict(
             "the offsets have changed since the preview: preview the reset again",

@@ -16,6 +16,7 @@ mod topics;
 mod users;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Extension, Request};
@@ -23,6 +24,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, get, on};
 use futures_util::future::BoxFuture;
+use tokio::time::timeout;
 
 use super::error::{PageError, Result};
 use super::request::PageRequest;
@@ -30,6 +32,11 @@ use super::{Console, render};
 
 /// Fits a record of 2 MiB in hex.
 const FORM_BYTES_MAX: usize = 8 << 20;
+/// Shorter than the HTTP server's own limit, whose response does not explain anything.
+const HANDLER_TIMEOUT: Duration = Duration::from_secs(55);
+/// Follows the error of a change that may have reached a broker or the registry.
+const UNKNOWN_OUTCOME: &str =
+    "The outcome is unknown: the change may still take effect, so check before you repeat it.";
 
 type Handler = for<'a> fn(&'a PageRequest) -> BoxFuture<'a, Result<Response>>;
 
@@ -99,6 +106,7 @@ const STATIC_FILES: &[(&str, &str, &str)] = &[
     ("/assets/theme.js", JAVASCRIPT, include_str!("../assets/theme.js")),
     ("/assets/console.js", JAVASCRIPT, include_str!("../assets/console.js")),
     ("/assets/dom.js", JAVASCRIPT, include_str!("../assets/dom.js")),
+    ("/assets/export.js", JAVASCRIPT, include_str!("../assets/export.js")),
     ("/assets/forms.js", JAVASCRIPT, include_str!("../assets/forms.js")),
     ("/assets/live.js", JAVASCRIPT, include_str!("../assets/live.js")),
     ("/assets/records.js", JAVASCRIPT, include_str!("../assets/records.js")),
@@ -145,8 +153,15 @@ pub fn is_section(segment: &str) -> bool {
 async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Response {
     let mut request = PageRequest::new(console, &http);
     let headers = http.headers().clone();
+    let is_change = !http.method().is_safe();
+    let timed_out = |_| {
+        let seconds = HANDLER_TIMEOUT.as_secs();
+        let message = format!("the brokers or the registry did not respond within {seconds} s");
+        let error = PageError::unavailable("The request timed out", message);
+        Err(if is_change { error.with_line(UNKNOWN_OUTCOME) } else { error })
+    };
     let response = match request.read_params(http).await {
-        Ok(()) => handler(&request).await,
+        Ok(()) => timeout(HANDLER_TIMEOUT, handler(&request)).await.unwrap_or_else(timed_out),
         Err(error) => Err(error),
     };
     request.console.history.mark_viewed();

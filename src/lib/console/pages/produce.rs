@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::topic_schemas::TopicSchemas;
-use super::{blocking, dead_letter, record, topic_schemas, topics};
+use super::{UNKNOWN_OUTCOME, blocking, dead_letter, record, topic_schemas, topics};
 use crate::client::{Header, NewRecord, Producer};
 use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
@@ -84,7 +84,8 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
         };
         let text =
             if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
-        let schema = topic_schemas::selector(decoded, bytes);
+        let part = [RecordPart::Key, RecordPart::Value][index];
+        let schema = topic_schemas::selector(request, stored, part).unwrap_or_default();
         let original = STANDARD.encode(bytes);
         json!({
             "encoding": "schema",
@@ -138,6 +139,9 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         ));
     }
 
+    // The shared client's short timeouts reveal an outage before the record is in doubt.
+    let reached = topics::find(request).await;
+    reached.map_err(|error| error.with_line("The record was not sent."))?;
     if !request.has("confirmed")
         && let Some(risk) = Box::pin(risk_of_text(request)).await?
     {
@@ -157,7 +161,12 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         let client = request.console.dedicated_client().await?;
         Producer::new(&client, |_| {})
     };
-    let (partition, stored) = producer.topic(&topic).await?.send(&record).await?;
+    let sent = producer.topic(&topic).await?.send(&record).await;
+    let (partition, stored) = sent.map_err(|error| {
+        let is_in_doubt = error.is_retriable();
+        let error = PageError::from(error);
+        if is_in_doubt { error.with_line(UNKNOWN_OUTCOME) } else { error }
+    })?;
     let offset =
         stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
     render::done(

@@ -3,11 +3,12 @@
 use axum::response::Response;
 use serde_json::json;
 
-use super::{blocking, dead_letter};
+use super::{blocking, dead_letter, topics};
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::scan::decode::{Decoder, OwnedRecord};
 use crate::console::scan::formats::{FORMAT_PARAMS, Formats};
+use crate::console::topology::check_id;
 use crate::console::{payload, render, scan};
 use crate::types::{Offset, PartitionIndex, TopicPartition};
 
@@ -16,6 +17,9 @@ pub const HEADERS_MAX: usize = 1000;
 
 /// Reads the record that the URL names.
 pub async fn fetch(request: &PageRequest) -> Result<OwnedRecord> {
+    if request.has("id") {
+        check_id(request.text("id"), &topics::find(request).await?)?;
+    }
     let position = PartitionIndex::new(request.required_number("partition")?)
         .zip(Offset::new(request.required_number("offset")?));
     let (partition, offset) =

@@ -1,6 +1,5 @@
 //! The record list: its page, the stream that fills it, and exports.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -13,17 +12,27 @@ use super::topics;
 use crate::console::error::{PageError, Result};
 use crate::console::payload::{Preview, Style};
 use crate::console::render;
-use crate::console::request::PageRequest;
+use crate::console::request::{PageRequest, encode};
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
-use crate::console::scan::query::{RecordQuery, SELECTION, format_cursor, parse_cursor};
+use crate::console::scan::query::{
+    Cursor, RecordQuery, Resolved, SELECTION, format_cursor, parse_cursor,
+};
 use crate::console::scan::{self, Output, Scanner};
 use crate::records::csv_output::CsvWriter;
 use crate::records::jsonl;
 use crate::records::record::RecordView;
+use crate::tools::offsets::Watermarks;
 use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::range_reader::Ranges;
+use crate::types::{CollectMap as _, Offset, RecordCount};
 
 const PAGE_LEN: usize = 50;
+/// The most records that one update of a live tail adds.
+const TAIL_PAGE_LEN: usize = 100;
+/// How long a search goes on after its page, to count the remaining matches.
+const COUNT_TIME: Duration = Duration::from_secs(5);
+/// The offsets in the first round of counting, in all partitions together.
+const COUNT_WINDOW_LEN: i64 = 4096;
 /// A search stops at the first complete round of windows after this time, and offers to continue.
 const SEARCH_TIME: Duration = Duration::from_secs(30);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(120);
@@ -50,7 +59,7 @@ pub async fn scan(request: &PageRequest) -> Result<Response> {
     let query = RecordQuery::parse(request)?;
     let owned = request.clone();
     let limit = if request.has("tail") { TAIL_TIME_MAX } else { SEARCH_TIME_MAX };
-    let stream = move |output: &Output| match stream_rows(&owned, &query, output) {
+    let stream = move |output: &Output| match stream_rows(&owned, query, output) {
         Ok(()) => Ok(()),
         Err(error) => send(output, &error.json()),
     };
@@ -63,101 +72,198 @@ fn send(output: &Output, event: &Value) -> Result<()> {
 }
 
 /// Sends one page. A live tail then keeps sending the newest page of the records that were appended
-/// since.
-fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> Result<()> {
-    let cursor_param = if query.order == Order::OldestFirst { "after" } else { "before" };
-    let cursor = parse_cursor(request.text(cursor_param))?;
-    let format_query = request.query(FORMAT_PARAMS);
-    let scanner = Scanner::new(&request.console, query, output)?;
-    let mut stream =
-        RowStream { query, output, scanner, format_query, cursor, shown_ends: BTreeMap::new() };
+/// since. With `after`, it continues an earlier tail.
+fn stream_rows(request: &PageRequest, query: RecordQuery, output: &Output) -> Result<()> {
+    let after = parse_cursor(request.text("after"))?;
+    let before = parse_cursor(request.text("before"))?;
+    let scanner = Scanner::new(&request.console, &query, output)?;
+    let mut stream = RowStream { request, query, output, scanner, after, before };
     loop {
-        stream.send_page()?;
+        let rest = stream.send_page()?;
         if !request.has("tail") {
-            return Ok(());
+            return if request.has("q") { stream.send_count(rest) } else { Ok(()) };
         }
-        stream.cursor.clear();
         output.wait(tokio::time::sleep(TAIL_INTERVAL))?;
     }
 }
 
 /// The state of one response of [`scan()`].
 struct RowStream<'a> {
-    query: &'a RecordQuery,
+    request: &'a PageRequest,
+    query: RecordQuery,
     output: &'a Output,
     scanner: Scanner<'a>,
-    /// The query string that passes the selected formats on to the links of the rows.
-    format_query: String,
-    /// The offset at which the list continues in each partition.
-    cursor: BTreeMap<i32, i64>,
-    /// The end offsets at the time of the previous page. A live tail reads only later records.
-    shown_ends: BTreeMap<i32, i64>,
+    /// The offsets at which the range starts. In a live tail, the end offsets of the previous page.
+    after: Cursor,
+    /// The offsets at which the range ends.
+    before: Cursor,
 }
 
 impl RowStream<'_> {
-    /// Sends an event before each round of windows, and one when the page is done.
-    fn send_page(&mut self) -> Result<()> {
-        let query = self.query;
-        let (ranges, unavailable) =
-            self.output.wait(Box::pin(query.ranges(&self.scanner.client)))??;
+    /// Sends an event before each round of windows, and one when the page is done. Returns the
+    /// ranges that the page has not covered.
+    fn send_page(&mut self) -> Result<Ranges> {
+        let is_tail = self.request.has("tail");
+        let is_following = is_tail && !self.after.is_empty();
+        let resolve = self.query.resolve(&self.scanner.client, &self.after);
+        let Resolved { mut ranges, logs, topic_id, unavailable } =
+            self.output.wait(Box::pin(resolve))??;
         let unavailable = unavailable
             .map(|error| format!("The records of unavailable partitions are missing: {error}"));
-        let unread = self.take_unread(&ranges);
+        for (tp, range) in &mut ranges {
+            let before = self.before.get(&tp.partition.get()).copied().and_then(Offset::new);
+            range.end = range.end.min(before.unwrap_or(range.end)).max(range.start);
+        }
+        self.query.topic_id = Some(topic_id);
 
-        let mut page = Page::<Row>::new(unread, PAGE_LEN, query.order);
+        let unread =
+            ranges.iter().map(|(tp, it)| (tp.partition.get(), it.start.get()..it.end.get()));
+        let mut wanted = if is_following { TAIL_PAGE_LEN } else { PAGE_LEN };
+        let mut page = Page::<Row>::new(unread.collect_map(), wanted, self.query.order);
         let started = Instant::now();
         let total = page.unread_count();
-        let mut wanted = PAGE_LEN;
         loop {
             let mut rows = Vec::new();
             while rows.len() < wanted
                 && let Some(row) = page.pop()
             {
-                rows.push(row.json(query.formats));
+                rows.push(row.json(self.query.formats));
             }
             wanted -= rows.len();
-            self.cursor.extend(page.cursor());
             let done = wanted == 0 || page.is_finished() || started.elapsed() > SEARCH_TIME;
 
+            let rest = self.rest_of(&ranges, &page);
+            let mut gaps = Vec::new();
+            if done && is_tail {
+                // Without a start, a tail begins with the newest page, as `consume --tail` does.
+                if is_following || wanted > 0 || self.request.has("from") {
+                    gaps.extend(self.skipped(&rest));
+                }
+                gaps.extend(self.lost(&logs));
+                self.after.extend(cursor_of(&ranges, |range| range.end));
+            }
             let context = json!({
-                "topic": query.topic.as_str(),
-                "formats": self.format_query,
+                "topic": self.query.topic.as_str(),
+                "query": self.link(FORMAT_PARAMS),
                 "rows": rows,
+                "gaps": gaps,
             });
             let event = json!({
                 "rows": render::fragment("record_rows", &context)?,
                 "scanned": total - page.unread_count(),
                 "total": total,
-                "cursor": (!page.is_finished()).then(|| format_cursor(&self.cursor)),
+                "next": (is_tail || !page.is_finished()).then(|| self.next_params(&rest)),
                 "warnings": Vec::from_iter(self.scanner.warnings().chain(unavailable.clone())),
                 "done": done,
                 "full": wanted == 0,
             });
             send(self.output, &event)?;
             if done {
-                return Ok(());
+                return Ok(rest);
             }
             self.scanner.read_windows(&mut page, &ranges, |view, jq| Some(Row::of(view, jq)))?;
         }
     }
 
-    /// Returns the parts of `ranges` that the next page may cover, and counts them as shown.
-    fn take_unread(&mut self, ranges: &Ranges) -> BTreeMap<i32, Range<i64>> {
-        let mut unread = BTreeMap::new();
-        for (tp, range) in ranges {
-            let index = tp.partition.get();
-            let end = range.end.get();
-            let shown_end = self.shown_ends.insert(index, end).unwrap_or(0);
-            let start = range.start.get().max(shown_end);
-            let range = match (self.query.order, self.cursor.get(&index)) {
-                (_, None) => start..end,
-                (Order::NewestFirst, Some(before)) => start..end.min(*before),
-                (Order::OldestFirst, Some(after)) => start.max(*after)..end,
-            };
-            unread.insert(index, range);
+    /// Returns the parts of `ranges` from which `page` has returned no row.
+    fn rest_of(&self, ranges: &Ranges, page: &Page<Row>) -> Ranges {
+        let cursor: Cursor = page.cursor().collect_map();
+        let mut rest = ranges.clone();
+        for (tp, range) in &mut rest {
+            let at = cursor.get(&tp.partition.get()).copied().and_then(Offset::new);
+            match self.query.order {
+                Order::NewestFirst => range.end = at.unwrap_or(range.end),
+                Order::OldestFirst => range.start = at.unwrap_or(range.start),
+            }
         }
-        unread
+        rest
     }
+
+    /// Returns the parameters with which another request continues this one.
+    fn next_params(&self, rest: &Ranges) -> Value {
+        let (name, mut cursor, moved) = match self.query.order {
+            _ if self.request.has("tail") => ("after", self.after.clone(), Cursor::new()),
+            Order::NewestFirst => ("before", self.before.clone(), cursor_of(rest, |it| it.end)),
+            Order::OldestFirst => ("after", self.after.clone(), cursor_of(rest, |it| it.start)),
+        };
+        cursor.extend(moved);
+        json!({
+            name: format_cursor(&cursor),
+            "id": self.query.topic_id,
+            "now": self.query.now_ms.to_string(),
+        })
+    }
+
+    /// Returns a query string with the named parameters and the topic id.
+    fn link(&self, names: &[&str]) -> String {
+        let id = encode(self.query.topic_id.as_deref().unwrap_or_default());
+        format!("id={id}&{}", self.request.query(names)).trim_end_matches('&').to_owned()
+    }
+
+    /// Describes the records that a live tail has left out, with the link that lists them.
+    fn skipped(&self, rest: &Ranges) -> Option<Value> {
+        let count: i64 = rest.values().map(|range| (range.end - range.start).get()).sum();
+        if count == 0 {
+            return None;
+        }
+        let selection = Vec::from_iter(SELECTION.iter().copied().filter(|name| *name != "order"));
+        let query = format!(
+            "{}&now={}&after={}&before={}",
+            self.link(&selection),
+            self.query.now_ms,
+            format_cursor(&cursor_of(rest, |range| range.start)),
+            format_cursor(&cursor_of(rest, |range| range.end)),
+        );
+        Some(json!({ "skipped": count, "is_search": self.request.has("q"), "query": query }))
+    }
+
+    /// Describes the partitions whose logs no longer hold the position of a live tail.
+    fn lost(&self, logs: &Watermarks) -> Vec<Value> {
+        let mut gaps = Vec::new();
+        for tp in logs.partitions() {
+            let partition = tp.partition.get();
+            let (Some(at), Some((start, end))) = (self.after.get(&partition), logs.of(tp)) else {
+                continue;
+            };
+            if *at < start.get() {
+                gaps.push(json!({ "partition": partition, "deleted": start.get() - at }));
+            } else if *at > end.get() {
+                gaps.push(json!({ "partition": partition, "truncated": at - end.get() }));
+            }
+        }
+        gaps
+    }
+
+    /// Counts the matches of a search that follow its page, for up to [`COUNT_TIME`].
+    fn send_count(&mut self, mut rest: Ranges) -> Result<()> {
+        let started = Instant::now();
+        let mut count = 0_u64;
+        let mut window_len = COUNT_WINDOW_LEN;
+        rest.retain(|_, range| range.start < range.end);
+        while !rest.is_empty() && started.elapsed() < COUNT_TIME {
+            let len = (window_len / rest.len() as i64).max(1);
+            let mut windows = rest.clone();
+            for (window, range) in windows.values_mut().zip(rest.values_mut()) {
+                window.end =
+                    range.start + RecordCount::new(len.min((range.end - range.start).get()));
+                range.start = window.end;
+            }
+            let round_started = Instant::now();
+            self.scanner.read(windows, &mut |_, _, _| {
+                count += 1;
+                Ok(())
+            })?;
+            if round_started.elapsed() < COUNT_TIME / 10 {
+                window_len = window_len.saturating_mul(2);
+            }
+            rest.retain(|_, range| range.start < range.end);
+        }
+        send(self.output, &json!({ "later_matches": count, "is_counted": rest.is_empty() }))
+    }
+}
+
+fn cursor_of(ranges: &Ranges, offset: fn(&Range<Offset>) -> Offset) -> Cursor {
+    ranges.iter().map(|(tp, range)| (tp.partition.get(), offset(range).get())).collect_map()
 }
 
 struct Row {
@@ -200,7 +306,8 @@ impl Row {
 }
 
 /// Downloads all matches in offset order. A failure aborts the download, so that a partial file
-/// cannot pass for a complete one.
+/// cannot pass for a complete one. With `trailer`, the response instead ends with its outcome, from
+/// which the page learns the cause.
 pub async fn export(request: &PageRequest) -> Result<Response> {
     let query = RecordQuery::parse(request)?;
     let console = request.console.clone();
@@ -214,13 +321,14 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
         }
     };
     let file_name = format!("{}.{}", query.topic, request.text("format"));
-    let write = move |output: &Output| {
+    let mut write = move |output: &Output| {
         let mut scanner = Scanner::new(&console, &query, output)?;
         scanner.is_strict = true;
-        let ranges = match output.wait(Box::pin(query.ranges(&scanner.client)))?? {
-            (ranges, None) => ranges,
-            (_, Some(unavailable)) => return Err(unavailable.into()),
-        };
+        let Resolved { ranges, unavailable, .. } =
+            output.wait(Box::pin(query.resolve(&scanner.client, &Cursor::new())))??;
+        if let Some(error) = unavailable {
+            return Err(error.into());
+        }
         // Without a byte order mark, Excel does not read CSV as UTF-8.
         let mut chunk = if csv.is_some() { "\u{feff}".into() } else { Vec::new() };
         scanner.read(ranges, &mut |view, embed, results| {
@@ -242,6 +350,17 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
         })?;
         output.send(chunk)
     };
+    let has_trailer = request.has("trailer");
+    let write = move |output: &Output| match write(output) {
+        outcome if has_trailer => output.send(trailer(outcome)),
+        outcome => outcome,
+    };
     let body = scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?;
     Ok(render::download(&file_name, body))
+}
+
+/// Returns the error message, which is empty after a success, and then its length as eight digits.
+fn trailer(outcome: Result<()>) -> Vec<u8> {
+    let message = outcome.err().map(|error| error.message).unwrap_or_default();
+    format!("{message}{:08}", message.len()).into_bytes()
 }

@@ -17,6 +17,7 @@ use crate::console::render;
 use crate::console::request::PageRequest;
 use crate::console::scan::query::RecordQuery;
 use crate::console::scan::{self, Output, Scanner};
+use crate::console::topology::{check_id, id_text};
 use crate::records::record::RecordView;
 use crate::records::text::count_of;
 use crate::records::time::now_ms;
@@ -69,6 +70,7 @@ fn describe(plan: &Redrive) -> Value {
         plan.counts.iter().map(|count| json!([count.target.as_str(), count.error, count.records]));
     json!({
         "counts": Vec::from_iter(counts),
+        "id": id_text(plan.source().id),
         "records": plan.records(),
         "already_sent": plan.already_sent,
         "held_back": plan.outcome_before_sending().held_back,
@@ -84,6 +86,8 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
     let stream = move |output: &Output| {
         let warnings = Warnings::default();
         let sent = with_plan(&owned, output, &warnings, &|plan, endpoint| {
+            check_id(owned.text("id"), plan.source())
+                .map_err(|error| error.with_line("Nothing was sent. Preview again."))?;
             if plan.records() != previewed {
                 return Err(PageError::conflict(
                     "the selection has changed since the preview, so nothing was sent: preview it \

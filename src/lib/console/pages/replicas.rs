@@ -17,7 +17,8 @@ use crate::types::BrokerId;
 pub async fn show(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
     let name = request.topic()?;
-    let metadata = topology::fetch(console, Topics::Named(std::slice::from_ref(&name))).await?;
+    let topology = topology::fetch(console, Topics::Named(std::slice::from_ref(&name))).await?;
+    let metadata = &topology.cluster;
     let Some(topic) = metadata.topics.get(&name) else {
         // This tells a missing topic from a denied one.
         topics::find(request).await?;
@@ -51,8 +52,9 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 
     let context = json!({
         "command": request.command("topic describe").arg(&name),
-        "topic": topics::summary(console, topic, &watermarks),
-        "nodes": cluster::nodes(console, &metadata),
+        "topic": topics::summary(console, &topology, topic, &watermarks),
+        "nodes": cluster::nodes(console, &topology),
+        "outdated": topology.warning(),
         "partitions": rows,
         "pager": pager,
     });

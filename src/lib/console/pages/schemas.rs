@@ -5,14 +5,14 @@ use axum::response::Response;
 use imara_diff::{Algorithm, Diff, InternedInput};
 use serde_json::{Value, json};
 
-use super::blocking;
+use super::{UNKNOWN_OUTCOME, blocking};
 use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
 use crate::console::request::{PageRequest, encode};
 use crate::console::{payload, render, table};
 use crate::registry::serdes::ensure_registered;
 use crate::registry::{
-    Reference, RegistryClient, SchemaText, SubjectVersion, Version, relative_to,
+    Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, Version, relative_to,
 };
 use crate::schema::SchemaType;
 
@@ -59,16 +59,13 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         let versions = registry.versions(subject, false)?;
         let compatibility = registry.compatibility(Some(subject)).ok();
 
+        let old = base.as_ref().unwrap_or(&shown);
         let get = |of: &SubjectVersion| {
             request.registry_command("schema get").arg(format!("{subject}:{}", of.version))
         };
-        let text = shown.text.clone().relative_to(&shown.subject);
-        let references = text
-            .references
-            .iter()
-            .map(|reference| (&reference.name, &reference.subject, reference.version));
         let command = match &base {
-            Some(base) => format!("diff -u <({}) <({})", get(base), get(&shown)),
+            // `schema get` lists the references on stderr.
+            Some(base) => format!("diff -u <({} 2>&1) <({} 2>&1)", get(base), get(&shown)),
             None => get(&shown).to_string(),
         };
         let context = json!({
@@ -76,9 +73,9 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             "schema": summary(&shown),
             "versions": versions,
             "compatibility": compatibility,
-            "references": Vec::from_iter(references),
+            "references": diff_references(old, &shown),
             "compare": base.as_ref().map(|base| base.version),
-            "lines": diff(base.as_ref().unwrap_or(&shown), &shown),
+            "lines": diff(old, &shown),
         });
         render::page(request, "subject", context)
     })
@@ -143,7 +140,12 @@ pub async fn register(request: &PageRequest) -> Result<Response> {
         if request.has("check") {
             return render::message(verdict);
         }
-        let (found, is_new) = ensure_registered(registry, subject, &text, false)?;
+        let registered = ensure_registered(registry, subject, &text, false);
+        let (found, is_new) = registered.map_err(|error| {
+            let is_refused = matches!(error, RegistryError::Rejected { status: 400..500, .. });
+            let error = PageError::from(error);
+            if is_refused { error } else { error.with_line(UNKNOWN_OUTCOME) }
+        })?;
         let message = if is_new {
             format!("Registered version {} with ID {}", found.version, found.id)
         } else {
@@ -159,7 +161,12 @@ pub async fn register(request: &PageRequest) -> Result<Response> {
 
 /// Explains why the schema can be registered, or fails with the registry's reasons.
 fn check(registry: &RegistryClient, subject: &str, text: &SchemaText) -> Result<String> {
-    let is_first = registry.versions(subject, false).is_err_and(|error| error.is_not_found());
+    let is_first = match registry.versions(subject, false) {
+        Err(error) if error.is_not_found() => true,
+        // A user may be allowed to register a schema but not to list the versions.
+        Ok(_) | Err(RegistryError::Rejected { status: 400..500, .. }) => false,
+        Err(error) => return Err(PageError::from(error).with_line("Nothing was registered.")),
+    };
     if !is_first && let Ok(Some(found)) = registry.lookup(subject, text, false) {
         return Ok(format!("The subject already has this schema as version {}", found.version));
     }
@@ -212,6 +219,17 @@ fn summary(version: &SubjectVersion) -> Value {
         "id": version.id,
         "type": version.text.schema_type.to_string(),
     })
+}
+
+/// Lists the references of both versions, and marks those that only one has.
+fn diff_references(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {
+    let [old, new] = [old, new].map(|it| it.text.clone().relative_to(&it.subject).references);
+    let row = |reference: &Reference, kind: &str| {
+        json!([reference.name, reference.subject, reference.version, kind])
+    };
+    let removed = old.iter().filter(|it| !new.contains(it)).map(|it| row(it, "removed"));
+    let kept = new.iter().map(|it| row(it, if old.contains(it) { "same" } else { "added" }));
+    removed.chain(kept).collect()
 }
 
 fn diff(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {

@@ -4,16 +4,11 @@
 use super::blocking;
 use crate::console::error::Result;
 use crate::console::request::PageRequest;
-use crate::console::scan::decode::{Decoder, OwnedRecord};
-use crate::console::scan::formats::Formats;
+use crate::console::scan::decode::OwnedRecord;
 use crate::console::scan::read_recent;
-use crate::registry::Version;
-use crate::registry::serdes::{Decoded, RecordPart, SchemaId};
-use crate::schema::SchemaType;
-
-/// The position of the message indexes in a Protobuf payload. A zero there means the schema's first
-/// message.
-const MESSAGE_INDEXES_AT: usize = 5;
+use crate::records::record::RecordView;
+use crate::registry::serdes::{RecordPart, WriterSchema};
+use crate::registry::{RegistryClient, Version};
 
 #[derive(Default)]
 pub struct TopicSchemas {
@@ -23,8 +18,8 @@ pub struct TopicSchemas {
     pub warning: Option<String>,
 }
 
-/// Prefers the subjects that are named after the topic. Other naming strategies show only in the
-/// topic's records.
+/// Prefers the subjects that are named after the topic. Other naming strategies, and the message
+/// of a Protobuf schema, show only in the topic's records.
 pub async fn detect(request: &PageRequest) -> Result<TopicSchemas> {
     let console = &request.console;
     let topic = request.topic()?;
@@ -67,29 +62,36 @@ fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord
         }
     }
 
-    if let Some(stored) = recent {
-        let mut decoder = Decoder::new(&request.console, topic, Formats::AUTO);
-        decoder.decode(&stored);
-        for ((schema, decoded), bytes) in
-            schemas.selectors.iter_mut().zip(decoder.decoded).zip([stored.key, stored.value])
-        {
-            *schema = schema
-                .take()
-                .or(decoded.zip(bytes).map(|(decoded, bytes)| selector(decoded, bytes)));
+    let Some(stored) = recent else { return schemas };
+    for (part, schema) in
+        [RecordPart::Key, RecordPart::Value].into_iter().zip(&mut schemas.selectors)
+    {
+        if let Some(writer) = writer_schema(registry, &stored, part) {
+            *schema = Some(writer.selector(schema.as_deref()));
         }
     }
     schemas
 }
 
-/// Names the schema of stored bytes. The result is empty if the id alone could select another
-/// message type, so the user must name it.
-pub fn selector(decoded: Decoded, bytes: &[u8]) -> String {
-    match decoded.schema {
-        Some((kind, SchemaId::Id(id)))
-            if kind != SchemaType::Protobuf || bytes.get(MESSAGE_INDEXES_AT) == Some(&0) =>
-        {
-            format!("id:{id}")
-        }
-        _ => String::new(),
-    }
+/// Names the schema of a stored key or value, if it has one.
+pub fn selector(
+    request: &PageRequest,
+    stored: &RecordView<'_>,
+    part: RecordPart,
+) -> Option<String> {
+    Some(writer_schema(request.console.config.registry.as_ref()?, stored, part)?.selector(None))
+}
+
+fn writer_schema(
+    registry: &RegistryClient,
+    stored: &RecordView<'_>,
+    part: RecordPart,
+) -> Option<WriterSchema> {
+    let bytes = match part {
+        RecordPart::Key => stored.key?,
+        RecordPart::Value => stored.value?,
+    };
+    let header = stored.headers.iter().rfind(|header| header.name == part.header().as_bytes());
+    let subject = part.subject(stored.topic);
+    WriterSchema::find(registry, &subject, bytes, header.and_then(|header| header.value))
 }

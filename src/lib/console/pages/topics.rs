@@ -9,27 +9,27 @@ use crate::client::{Admin, ConfigResource, Isolation, NewTopic, TopicInfo, Topic
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::scan::query::{format_cursor, parse_cursor};
-use crate::console::topology::{self, Health};
+use crate::console::topology::{self, Topology, check_id, id_text};
 use crate::console::{Console, render, table};
 use crate::records::text::count_of;
-use crate::tools::admin::topic_config::policy_of;
+use crate::tools::admin::topic_config::{in_config_unit, policy_of};
 use crate::tools::admin::{retention, state_topics};
 use crate::tools::offsets::{self, Watermarks};
 use crate::types::{Offset, TopicName, TopicPartition};
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
-    let cluster = topology::fetch(console, Topics::All).await?;
+    let topology = topology::fetch(console, Topics::All).await?;
     let with_internal = request.has("internal");
     let is_listed = |topic: &&TopicInfo| {
         (with_internal || !topic.internal) && request.filter_matches(topic.name.as_str())
     };
-    let listed: Vec<_> = cluster.topics.values().filter(is_listed).collect();
+    let listed: Vec<_> = topology.cluster.topics.values().filter(is_listed).collect();
     let topics = &listed[table::needed(request, listed.len())?];
     let watermarks = topology::watermarks(console.client().await?, topics).await;
     let (rows, pager) = table::arrange(
         request,
-        topics.iter().map(|topic| summary(console, topic, &watermarks)).collect(),
+        topics.iter().map(|topic| summary(console, &topology, topic, &watermarks)).collect(),
         listed.len(),
     )?;
     let mut command = request.command("topic list").switch("-i", with_internal);
@@ -38,17 +38,26 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
             .switch("-r", true)
             .arg(format!("(?i).*{}.*", regex::escape(request.text("q").trim())));
     }
-    render::page(request, "topics", json!({ "command": command, "topics": rows, "pager": pager }))
+    let context = json!({ "command": command, "topics": rows, "pager": pager, "outdated": topology.warning() });
+    render::page(request, "topics", context)
 }
 
 /// Returns a topic's totals. A total is null unless it is known for every partition.
-pub fn summary(console: &Console, topic: &TopicInfo, watermarks: &Watermarks) -> Value {
+pub fn summary(
+    console: &Console,
+    topology: &Topology,
+    topic: &TopicInfo,
+    watermarks: &Watermarks,
+) -> Value {
     let samples = console.history.samples();
     let tps = || topic.partitions.iter().map(|partition| topic.tp(partition));
-    let health = Health::of([topic]);
+    let health = topology.health([topic]);
     let replication_factor =
         topic.partitions.iter().map(|partition| partition.replicas.len()).min();
     let records = tps().map(|tp| watermarks.of(&tp).map(|(start, end)| (end - start).get()));
+    let records = records.sum::<Option<i64>>();
+    let size = tps().map(|tp| samples.partitions.get(&tp)?.size.value()).sum::<Option<i64>>();
+    let rate = tps().map(|tp| samples.partitions.get(&tp)?.end.rate).sum::<Option<f64>>();
     json!({
         "name": topic.name.as_str(),
         "internal": topic.internal,
@@ -56,9 +65,10 @@ pub fn summary(console: &Console, topic: &TopicInfo, watermarks: &Watermarks) ->
         "problems": health.offline + health.under_replicated,
         "partitions": topic.partitions.len(),
         "replication_factor": replication_factor,
-        "records": records.sum::<Option<i64>>(),
-        "size": tps().map(|tp| samples.partitions.get(&tp)?.size.value()).sum::<Option<i64>>(),
-        "rate": tps().map(|tp| samples.partitions.get(&tp)?.end.rate).sum::<Option<f64>>(),
+        "records": records,
+        // The last sample may be older than the loss of a leader.
+        "size": records.and(size),
+        "rate": records.and(rate),
     })
 }
 
@@ -90,8 +100,11 @@ pub async fn create(request: &PageRequest) -> Result<Response> {
         let (key, value) = line.split_once('=').ok_or_else(|| {
             PageError::invalid(format!("invalid config '{line}': expected KEY=VALUE"))
         })?;
-        topic.configs.insert(key.trim().to_owned(), value.trim().to_owned());
-        command = command.flag("-c", &format!("{}={}", key.trim(), value.trim()));
+        let key = key.trim();
+        let value = value.trim();
+        let converted = in_config_unit(key, value).unwrap_or_else(|| value.to_owned());
+        topic.configs.insert(key.to_owned(), converted);
+        command = command.flag("-c", &format!("{key}={value}"));
     }
 
     if request.has("preview") {
@@ -114,7 +127,7 @@ pub async fn manage(request: &PageRequest) -> Result<Response> {
         "partitions": topic.partitions.len(),
         "internal": topic.internal,
         "dependents": state_topics::dependents(&topic.name),
-        "id": id_text(&topic),
+        "id": id_text(topic.id),
     });
     render::page(request, "topic_manage", context)
 }
@@ -247,15 +260,5 @@ fn check_changeable(request: &PageRequest, topic: &TopicInfo) -> Result<()> {
             topic.name
         )));
     }
-    if request.text("id") != id_text(topic) {
-        return Err(PageError::conflict(format!(
-            "topic '{}' was deleted and recreated: reload the page",
-            topic.name
-        )));
-    }
-    Ok(())
-}
-
-fn id_text(topic: &TopicInfo) -> String {
-    topic.id.map(|id| id.to_string()).unwrap_or_default()
+    check_id(request.text("id"), topic)
 }

@@ -87,10 +87,11 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
         return Err(PageError::not_found(format!("user '{shown}' does not exist")));
     }
     if !is_new && !request.has("confirmed") {
+        let own = if is_own_user(request, user) { " This console is one of them." } else { "" };
         return render::confirm(
             format!(
                 "Replace the password of '{shown}'? Clients with the old one cannot connect \
-                     again."
+                 again.{own}"
             ),
             "on",
         );
@@ -114,6 +115,12 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
 pub async fn delete(request: &PageRequest) -> Result<Response> {
     let user = request.text("name");
     let shown = visible(request.text("name"));
+    if is_own_user(request, user) {
+        return Err(PageError::conflict(format!(
+            "cannot delete user '{shown}': the console is signed in as this user, and would be \
+             locked out. Sign in as another user to delete it"
+        )));
+    }
     if !request.has("confirmed") {
         return render::confirm(
             format!(
@@ -129,4 +136,9 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
         return Err(PageError::not_found(format!("user '{shown}' does not exist")));
     }
     render::message(format!("Deleted user {shown}\n{}", request.command("user delete").arg(user)))
+}
+
+fn is_own_user(request: &PageRequest, user: &str) -> bool {
+    let security = &request.console.config.client.security;
+    security.login && security.username == user
 }

@@ -9,13 +9,14 @@ use crate::client::{Client, ClientError};
 use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::request::PageRequest;
-use crate::records::offset_expr::{OffsetExpr, OffsetRange, parse_offset};
+use crate::console::topology::{check_id, id_text};
+use crate::records::offset_expr::{OffsetExpr, OffsetRange, parse_offset, parse_range};
 use crate::records::time::now_ms;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::Order;
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::time_range::{self, TimeFilter};
-use crate::types::{CollectMap as _, TopicName};
+use crate::types::{Offset, TopicName};
 
 /// The parameters that select records, without the cursor.
 pub const SELECTION: &[&str] =
@@ -26,12 +27,31 @@ pub struct RecordQuery {
     pub search: Search,
     pub formats: Formats,
     pub order: Order,
+    /// The time that relative times count from.
+    pub now_ms: i64,
+    /// The id that the topic must have, because the offsets of a cursor belong to it.
+    pub topic_id: Option<String>,
     partition: Option<i32>,
-    from: Bound,
-    to: Bound,
+    from: OffsetExpr,
+    to: OffsetExpr,
+    /// The argument of `klog consume -o`, which is empty for the whole log.
+    range_argument: String,
     /// Whether to search for the end of a time range. A `before` cursor holds the result, and a
     /// live tail would repeat the search.
     searches_end: bool,
+}
+
+/// An offset for each partition index.
+pub type Cursor = BTreeMap<i32, i64>;
+
+/// The offsets that a query selects at one moment.
+pub struct Resolved {
+    pub ranges: Ranges,
+    /// The start and end offsets of the partitions in `ranges`.
+    pub logs: Watermarks,
+    pub topic_id: String,
+    /// The error of a partition that `ranges` lacks.
+    pub unavailable: Option<ClientError>,
 }
 
 /// The condition that records must meet.
@@ -43,31 +63,54 @@ pub enum Search {
     Jq(String),
 }
 
-/// One end of the range, and its text for `klog consume -o`.
-struct Bound(OffsetExpr, String);
-
-impl Bound {
-    /// Parses a position. The `@` before a time is optional.
-    fn parse(text: &str, default: &str, now_ms: i64) -> Result<Bound> {
-        let text = if text.trim().is_empty() { default } else { text.trim() };
-        let parse = |text: String| {
-            parse_offset(&text, now_ms)
-                .ok()
-                .filter(|expr| *expr != OffsetExpr::Stored)
-                .map(|expr| Bound(expr, text))
-        };
-        parse(in_utc(text)).or_else(|| parse(format!("@{text}"))).ok_or_else(|| {
-            PageError::invalid(format!(
+/// Parses the fields From and Before as `klog consume -o` does. Also returns that argument, which is
+/// empty for the whole log.
+fn parse_bounds(from: &str, to: &str, now_ms: i64) -> Result<(OffsetRange, String)> {
+    let parse = |text: &str, default: &str| {
+        let argument = position_argument(if text.is_empty() { default } else { text });
+        match parse_offset(&argument, now_ms) {
+            Ok(OffsetExpr::Stored) | Err(_) => Err(PageError::invalid(format!(
                 "invalid position '{text}': use an offset such as 120 or -50, or a time such as \
                  -1h or 2026-01-31 12:00"
-            ))
-        })
+            ))),
+            Ok(position) => Ok((position, argument)),
+        }
+    };
+    let (start, from_argument) = parse(from, "start")?;
+    let (end, to_argument) = parse(to, "end")?;
+    let argument = match (start, end) {
+        (OffsetExpr::Start, OffsetExpr::End) => String::new(),
+        (_, OffsetExpr::End) => from_argument,
+        // Without an `@`, a duration counts from the start time.
+        (OffsetExpr::Time(_), _) if to.starts_with('+') => format!("{from_argument}:{to}"),
+        (_, _) => format!("{from_argument}:{to_argument}"),
+    };
+    if end == OffsetExpr::End {
+        return Ok((OffsetRange { from: Some(start), to: Some(end) }, argument));
     }
+    let range = parse_range(&argument, now_ms).map_err(|error| {
+        let error = PageError::from(error);
+        match (start, end) {
+            (OffsetExpr::Time(_), OffsetExpr::At(_)) => {
+                error.with_line("After a time, a number is read as a timestamp, not as an offset.")
+            }
+            (_, _) => error,
+        }
+    })?;
+    Ok((range, argument))
+}
+
+/// Returns a position as the command line takes it. On a page, the `@` before a time is optional.
+pub fn position_argument(position: &str) -> String {
+    let argument = in_utc(position);
+    let as_time = format!("@{position}");
+    let is_valid = |text: &str| parse_offset(text, now_ms()).is_ok();
+    if !is_valid(&argument) && is_valid(&as_time) { as_time } else { argument }
 }
 
 /// Rewrites a date or time without a zone as `@TIME` in UTC, because pages show UTC. Other
 /// positions are returned unchanged.
-pub fn in_utc(position: &str) -> String {
+fn in_utc(position: &str) -> String {
     let text = position.strip_prefix('@').unwrap_or(position).trim_end_matches("UTC").trim();
     let is_offset = position.bytes().all(|byte| byte.is_ascii_digit())
         || !text.starts_with(|first: char| first.is_ascii_digit());
@@ -118,31 +161,39 @@ impl RecordQuery {
 
         // With `now`, relative times mean the same as in an earlier request.
         let now_ms = request.number("now")?.unwrap_or_else(now_ms);
+        let (range, range_argument) =
+            parse_bounds(request.text("from").trim(), request.text("to").trim(), now_ms)?;
         Ok(RecordQuery {
             topic: request.topic()?,
             search,
             formats: Formats::parse(request)?,
             order,
+            now_ms,
+            topic_id: request.has("id").then(|| request.text("id").to_owned()),
             partition: request.number("partition")?,
-            from: Bound::parse(request.text("from"), "start", now_ms)?,
-            to: Bound::parse(request.text("to"), "end", now_ms)?,
+            from: range.from.unwrap_or(OffsetExpr::Start),
+            to: range.to.unwrap_or(OffsetExpr::End),
+            range_argument,
             searches_end: !request.has("before") && !request.has("tail"),
         })
     }
 
-    /// Returns the timestamps that the records in [`Self::ranges`] must have.
+    /// Returns the timestamps that the records in [`Self::resolve`] must have.
     pub fn times(&self) -> TimeFilter {
         TimeFilter::of(self.range())
     }
 
     pub fn range(&self) -> OffsetRange {
-        OffsetRange { from: Some(self.from.0), to: Some(self.to.0) }
+        OffsetRange { from: Some(self.from), to: Some(self.to) }
     }
 
-    /// Resolves the range in each available partition. Also returns the error of an unavailable
-    /// one.
-    pub async fn ranges(&self, client: &Client) -> Result<(Ranges, Option<ClientError>)> {
-        client.refresh_topic(&self.topic, false).await?;
+    /// Resolves the range in each available partition. An entry of `after` replaces the start of
+    /// its partition, so a position such as `-10` is resolved only once.
+    pub async fn resolve(&self, client: &Client, after: &Cursor) -> Result<Resolved> {
+        let topic = client.refresh_topic(&self.topic, false).await?;
+        if let Some(id) = &self.topic_id {
+            check_id(id, &topic)?;
+        }
         let selected = self.partition.map(|partition| BTreeSet::from([partition]));
         let admin = client.admin();
         let tps = offsets::list_partitions(client, self.topic.as_str(), selected.as_ref()).await?;
@@ -152,8 +203,8 @@ impl RecordQuery {
             watermarks = watermarks.require_all()?;
         }
 
-        let starts = offsets::resolve(&admin, self.from.0, &watermarks).await?;
-        let ends: Vec<_> = match self.to.0 {
+        let starts = offsets::resolve(&admin, self.from, &watermarks).await?;
+        let ends: Vec<_> = match self.to {
             OffsetExpr::Time(ms) if self.searches_end => {
                 let found =
                     time_range::find_ends(client, ms, &watermarks, &Warnings::default()).await?;
@@ -162,12 +213,20 @@ impl RecordQuery {
             OffsetExpr::Time(_) => watermarks.end_offsets().collect(),
             to => offsets::resolve(&admin, to, &watermarks).await?,
         };
-        let ranges = starts
-            .into_iter()
-            .zip(ends)
-            .map(|((tp, start), (_, end))| (tp, start..end))
-            .collect_map();
-        Ok((ranges, watermarks.failed.pop().map(|(_, error)| error)))
+        let counts_from_end = matches!(self.from, OffsetExpr::End | OffsetExpr::BeforeEnd(_));
+        let mut ranges = Ranges::new();
+        for ((tp, resolved), (_, end)) in starts.into_iter().zip(ends) {
+            let Some((log_start, log_end)) = watermarks.of(&tp) else { continue };
+            let start = match after.get(&tp.partition.get()).copied().and_then(Offset::new) {
+                Some(offset) => offset.clamp(log_start, log_end),
+                // The partition is new or was unavailable, and its end has moved since.
+                None if !after.is_empty() && counts_from_end => log_start,
+                None => resolved,
+            };
+            ranges.insert(tp, start..end);
+        }
+        let unavailable = watermarks.failed.pop().map(|(_, error)| error);
+        Ok(Resolved { ranges, logs: watermarks, topic_id: id_text(topic.id), unavailable })
     }
 
     /// Returns the `klog consume` command for the list.
@@ -176,7 +235,7 @@ impl RecordQuery {
             .registry_command("consume")
             .arg(&self.topic)
             .flag("-p", request.text("partition").trim());
-        if self.range_argument().is_empty()
+        if self.range_argument.is_empty()
             && !request.has("before")
             && self.order == Order::NewestFirst
         {
@@ -201,7 +260,7 @@ impl RecordQuery {
     }
 
     fn add_filter_flags(&self, command: CommandLine) -> CommandLine {
-        let command = command.flag("-o", &self.range_argument());
+        let command = command.flag("-o", &self.range_argument);
         match &self.search {
             Search::All => command,
             Search::Grep(text) => command.flag("--grep", text),
@@ -212,20 +271,11 @@ impl RecordQuery {
             ),
         }
     }
-
-    /// Returns the argument of `-o`, which is empty for the whole log.
-    fn range_argument(&self) -> String {
-        match (&self.from, &self.to) {
-            (Bound(OffsetExpr::Start, _), Bound(OffsetExpr::End, _)) => String::new(),
-            (Bound(_, from), Bound(OffsetExpr::End, _)) => from.clone(),
-            (Bound(_, from), Bound(_, to)) => format!("{from}:{to}"),
-        }
-    }
 }
 
 /// Parses a cursor such as `0-120.1-87`: for each partition, the offset at which the previous page
 /// ended.
-pub fn parse_cursor(text: &str) -> Result<BTreeMap<i32, i64>> {
+pub fn parse_cursor(text: &str) -> Result<Cursor> {
     let entry = |entry: &str| {
         let (partition, offset) = entry.split_once('-')?;
         Some((partition.parse().ok()?, offset.parse().ok().filter(|offset| *offset >= 0)?))
@@ -238,7 +288,7 @@ pub fn parse_cursor(text: &str) -> Result<BTreeMap<i32, i64>> {
     })
 }
 
-pub fn format_cursor(cursor: &BTreeMap<i32, i64>) -> String {
+pub fn format_cursor(cursor: &Cursor) -> String {
     cursor
         .iter()
         .map(|(partition, offset)| format!("{partition}-{offset}"))

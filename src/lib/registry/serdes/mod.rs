@@ -8,6 +8,8 @@ mod payload;
 mod prefix;
 mod primitive;
 mod serializer;
+#[cfg(feature = "console")]
+mod writer_schema;
 
 use std::fmt;
 
@@ -18,6 +20,8 @@ pub use file::{FileSelector, LocalSchema, SchemaFile, ensure_registered};
 pub use prefix::SchemaId;
 pub use primitive::Primitive;
 pub use serializer::Serializer;
+#[cfg(feature = "console")]
+pub use writer_schema::WriterSchema;
 
 /// The part of a record that a schema describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

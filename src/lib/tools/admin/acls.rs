@@ -49,6 +49,18 @@ pub fn principal_of(user: &str) -> String {
     if user.starts_with(USER_PREFIX) { user.to_owned() } else { format!("{USER_PREFIX}{user}") }
 }
 
+/// Returns whether `acl` is for `principal`. Other clients can create ACLs for principals that are
+/// not users, such as `Group:ops`.
+pub fn is_for(acl: &Acl, principal: &str) -> bool {
+    principal == acl.rule.principal
+        || principal.strip_prefix(USER_PREFIX) == Some(&acl.rule.principal)
+}
+
+/// Returns whether an ACL names `principal` or all users.
+pub fn applies_to_user(acl: &Acl, principal: &str) -> bool {
+    is_for(acl, principal) || acl.rule.principal.strip_prefix(USER_PREFIX) == Some(ANY)
+}
+
 /// Returns the ACL's principal without the `User:` prefix.
 pub fn user_of(acl: &Acl) -> &str {
     acl.rule.principal.strip_prefix(USER_PREFIX).unwrap_or(&acl.rule.principal)

@@ -3,6 +3,7 @@
 pub mod acls;
 pub mod expiry;
 pub mod groups;
+pub mod health;
 pub mod lag;
 pub mod listeners;
 pub mod marker_lag;

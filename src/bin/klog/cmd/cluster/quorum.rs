@@ -5,6 +5,7 @@ use std::time::Duration;
 use klog::client::{Admin, ClientError, QuorumInfo, QuorumMember};
 use klog::cluster::{ClusterError, Home};
 use klog::internal::records::time::now_ms;
+use klog::internal::tools::admin::health;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
@@ -205,12 +206,7 @@ fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
 /// Describes the quorum. Returns `None` after a timeout, because brokers without a controller keep
 /// retrying.
 pub fn fetch_quorum(session: &Session) -> Result<Option<QuorumInfo>, ClientError> {
-    match session.block_on(async {
-        tokio::time::timeout(CONTROLLER_TIMEOUT, session.client.admin().describe_quorum()).await
-    }) {
-        Ok(Err(ClientError::Timeout { .. })) | Err(_) => Ok(None),
-        Ok(quorum) => quorum.map(Some),
-    }
+    session.block_on(health::fetch_quorum(&session.client, CONTROLLER_TIMEOUT))
 }
 
 pub fn controller_timeout(session: &Session) -> Duration {

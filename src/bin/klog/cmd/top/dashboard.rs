@@ -275,10 +275,11 @@ impl NodeRow {
     }
 
     fn from_broker(id: BrokerId, address: &str, sample: &Sample) -> NodeRow {
+        let is_healthy = !sample.unreachable.contains(&id);
         NodeRow {
             id,
-            is_healthy: true,
-            state: "known".to_owned(),
+            is_healthy,
+            state: if is_healthy { "known" } else { "unreachable" }.to_owned(),
             address: address.to_owned(),
             role: (sample.controller == Some(id)).then_some(Role::Controller),
             counts: Some(sample.counts.get(&id).copied().unwrap_or_default()),

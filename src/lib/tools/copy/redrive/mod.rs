@@ -52,8 +52,7 @@ pub struct RedriveParams {
 pub struct Redrive {
     /// The records to send, sorted by target and then by decreasing count.
     pub counts: Vec<RedriveCount>,
-    /// The number of records in the range that earlier runs have sent, whether or not they match
-    /// the filter.
+    /// The number of records that match the range and the filter, but that earlier runs have sent.
     pub already_sent: u64,
     /// The number of records that may replace newer state. `counts` includes them only with
     /// [`RedriveParams::overwrite`].
@@ -99,6 +98,11 @@ impl Redrive {
     /// Returns the number of records to send.
     pub fn records(&self) -> u64 {
         self.counts.iter().map(|count| count.records).sum()
+    }
+
+    /// Returns the dead-letter topic as it was when the plan was made.
+    pub fn source(&self) -> &TopicInfo {
+        &self.source
     }
 
     /// Returns the outcome of a run that sends nothing.

@@ -121,11 +121,19 @@ impl Planner<'_> {
             if !times.contains(record.timestamp.map_or(-1, |time| time.0)) {
                 return Ok(());
             }
+            let errors = ErrorHeaders::parse(record.headers);
             if !self.plan.params.again && ledger.sent[partition].contains(record.offset) {
-                self.plan.already_sent += 1;
+                // This record is not sent again, so an error in it must not fail the plan.
+                let is_match = match &mut filter {
+                    Some(filter) => originals
+                        .contents(record, &errors)
+                        .and_then(|contents| passes(&mut **filter, fetched, record, &contents))
+                        .unwrap_or(false),
+                    None => true,
+                };
+                self.plan.already_sent += u64::from(is_match);
                 return Ok(());
             }
-            let errors = ErrorHeaders::parse(record.headers);
             let contents = originals.contents(record, &errors)?;
             if let Some(filter) = &mut filter
                 && !passes(&mut **filter, fetched, record, &contents)?

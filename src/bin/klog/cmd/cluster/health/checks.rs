@@ -1,11 +1,12 @@
 //! Judges an observation. A check is healthy only if nothing that it covers is unknown.
 
 use klog::client::{ErrorCode, LogDirInfo};
+use klog::internal::tools::admin::health::{Controller, Registrations};
 use klog::internal::types::limits::DISK_FREE_BYTES_MIN;
 use klog::types::TopicPartition;
 use serde::Serialize;
 
-use super::observe::{BrokerState, Controller, Observation, Registrations, Visibility};
+use super::observe::{Observation, Visibility};
 use super::transactions::Transactions;
 use crate::output::report::{Row, count_of};
 
@@ -56,7 +57,7 @@ pub fn all(observed: &Observation) -> Vec<Check> {
 
 fn controller(observed: &Observation) -> (Status, String) {
     match &observed.controller {
-        Controller::Active => (Status::Healthy, "active".to_owned()),
+        Controller::Active(_) => (Status::Healthy, "active".to_owned()),
         Controller::Absent => {
             (Status::Unhealthy, "none responds, so the metadata may be outdated".to_owned())
         }
@@ -66,19 +67,15 @@ fn controller(observed: &Observation) -> (Status, String) {
 
 fn brokers(observed: &Observation) -> (Status, String) {
     let mut problems = Vec::new();
-    for broker in &observed.brokers {
-        let state = match broker.state {
-            BrokerState::Up => continue,
-            BrokerState::Unreachable => "unreachable",
-            BrokerState::Missing => "missing",
-        };
-        let reason = broker.reason.as_deref().unwrap_or_default();
-        problems.push(format!("broker {} is {state}: {reason}", broker.id));
+    for (id, broker) in &observed.brokers.all {
+        if let Some(problem) = broker.problem() {
+            problems.push(format!("broker {id} is {problem}"));
+        }
     }
 
-    let all_count = observed.brokers.len();
+    let all_count = observed.brokers.all.len();
     let up = format!("{} of {all_count} up", all_count - problems.len());
-    match &observed.registrations {
+    match &observed.brokers.registrations {
         _ if !problems.is_empty() => (Status::Unhealthy, format!("{up}; {}", problems.join("; "))),
         Registrations::Failed(error) => {
             (Status::Unknown, format!("{up}, but fenced brokers cannot be listed: {error}"))
@@ -113,8 +110,8 @@ fn topics(observed: &Observation) -> (Status, String) {
 fn partitions(observed: &Observation, affected: &[TopicPartition], what: &str) -> (Status, String) {
     let all = count_of(observed.partitions_count as u64, "partition");
     let counted = format!("{} of {all} {what}", affected.len());
-    let is_current = matches!(observed.controller, Controller::Active)
-        && observed.brokers.iter().all(|broker| broker.state != BrokerState::Unreachable);
+    let is_current =
+        matches!(observed.controller, Controller::Active(_)) && !observed.brokers.has_unreachable();
     if !affected.is_empty() {
         // Otherwise the many partitions of __consumer_offsets would hide the user's own.
         let (internal, own): (Vec<_>, Vec<_>) =
@@ -176,7 +173,7 @@ fn transactions(observed: &Observation) -> (Status, String) {
     };
     let has_seen_all = matches!(observed.visibility, Visibility::All)
         && observed.offline.is_empty()
-        && observed.brokers.iter().all(|broker| broker.state != BrokerState::Unreachable);
+        && !observed.brokers.has_unreachable();
     if !hanging.is_empty() {
         let named: Vec<String> =
             hanging.iter().map(|(tp, offset)| format!("{tp} at offset {offset}")).collect();

@@ -8,10 +8,11 @@ mod transactions;
 use std::time::Duration;
 
 use klog::client::ErrorCode;
+use klog::internal::tools::admin::health::BrokerHealth;
 use serde::Serialize;
 
 use self::checks::{Check, Status};
-use self::observe::{BrokerHealth, Observation};
+use self::observe::Observation;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, SilentExit};
@@ -34,7 +35,7 @@ struct HealthArgs {
 struct HealthJson<'a> {
     status: Status,
     checks: &'a [Check],
-    brokers: &'a [BrokerHealth],
+    brokers: Vec<&'a BrokerHealth>,
     /// The number of partitions that were checked.
     partitions: usize,
     offline: Vec<PartitionKey>,
@@ -72,7 +73,7 @@ fn run(args: HealthArgs, ctx: &Context) -> anyhow::Result<()> {
         out.print_json(&HealthJson {
             status,
             checks: &checks,
-            brokers: &observed.brokers,
+            brokers: observed.brokers.all.values().collect(),
             partitions: observed.partitions_count,
             offline: observed.offline.iter().map(PartitionKey::of).collect(),
             under_replicated: observed.under_replicated.iter().map(PartitionKey::of).collect(),

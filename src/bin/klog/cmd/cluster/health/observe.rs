@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klog::client::{BrokerInfo, ClientError, Cluster, ErrorCode, LogDirInfo, Topics};
-use klog::internal::client::concurrently;
+use klog::client::{ClientError, Cluster, ErrorCode, LogDirInfo, Topics};
+use klog::internal::tools::admin::health::{BrokerState, Brokers, Controller, Registrations};
 use klog::types::{BrokerId, TopicName, TopicPartition};
-use serde::Serialize;
 
 use super::transactions::Transactions;
 use super::{BROKER_TIMEOUT, is_deleted};
@@ -20,9 +19,7 @@ const PROBE_TOPIC: &str = "4f1c9e-klog-health-probe";
 /// The state of a cluster, as far as this user can see it.
 pub struct Observation {
     pub controller: Controller,
-    /// Sorted by id.
-    pub brokers: Vec<BrokerHealth>,
-    pub registrations: Registrations,
+    pub brokers: Brokers,
     pub topics_count: usize,
     pub partitions_count: usize,
     pub offline: Vec<TopicPartition>,
@@ -34,21 +31,6 @@ pub struct Observation {
 
 /// The brokers' log directories, and the error of each broker that has not described all of its own.
 pub type LogDirs = (Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>);
-
-pub enum Controller {
-    Active,
-    /// The brokers' metadata may then be outdated.
-    Absent,
-    /// The request for the quorum failed with this error.
-    Unknown(String),
-}
-
-/// Whether the fenced brokers could be listed.
-pub enum Registrations {
-    Listed,
-    Unsupported,
-    Failed(String),
-}
 
 /// Whether the metadata had all topics. Brokers silently omit those that the user may not describe.
 pub enum Visibility {
@@ -63,25 +45,6 @@ pub enum Visibility {
     Failed(String),
 }
 
-#[derive(Serialize)]
-pub struct BrokerHealth {
-    pub id: i32,
-    pub address: Option<String>,
-    pub state: BrokerState,
-    /// Why it is not up.
-    pub reason: Option<String>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum BrokerState {
-    Up,
-    /// The metadata lists it, but it does not respond.
-    Unreachable,
-    /// The metadata does not list it, but it has replicas or is registered.
-    Missing,
-}
-
 impl Observation {
     pub fn fetch(ctx: &Context) -> anyhow::Result<Observation> {
         let mut session = Session::open(ctx)?;
@@ -92,38 +55,24 @@ impl Observation {
             session = Session::open(&ctx.quiet())?;
         }
         let cluster = session.block_on(session.client.metadata(Topics::All))?;
-        let controller = match quorum {
-            Ok(Some(quorum)) if quorum.leader.is_some() => Controller::Active,
-            Ok(_) => Controller::Absent,
-            Err(_) if cluster.controller.is_none() => Controller::Absent,
-            // With ZooKeeper, there is no quorum to describe and the metadata names the controller.
-            Err(error) if error.is_unsupported() => Controller::Active,
-            Err(error) => Controller::Unknown(error.to_string()),
-        };
-
-        let mut brokers = probe_brokers(&session, &cluster);
-        let up: Vec<BrokerId> = brokers
-            .iter()
-            .filter(|(_, broker)| broker.state == BrokerState::Up)
-            .map(|(id, _)| *id)
-            .collect();
-        add_replica_holders(&mut brokers, &cluster);
-        let registrations = add_fenced(&mut brokers, &session, &up);
+        let controller = Controller::of(quorum, &cluster);
+        let brokers = session.block_on(Brokers::fetch(&session.client, &cluster, BROKER_TIMEOUT));
+        let up = brokers.ids(BrokerState::Up);
         let admin = session.client.admin().within(BROKER_TIMEOUT);
         let log_dirs = session.block_on(admin.describe_log_dirs());
-        let visibility = check_visibility(&session, &cluster, &up, &registrations, &log_dirs)
-            .unwrap_or_else(|error| Visibility::Failed(error.to_string()));
+        let visibility =
+            check_visibility(&session, &cluster, &up, &brokers.registrations, &log_dirs)
+                .unwrap_or_else(|error| Visibility::Failed(error.to_string()));
         let transactions = match controller {
             Controller::Absent => Transactions::Unknown("not checked without a controller".into()),
-            Controller::Active | Controller::Unknown(_) => {
+            Controller::Active(_) | Controller::Unknown(_) => {
                 Transactions::fetch(&session, &led_by(&cluster, &up))
             }
         };
 
         let mut observed = Observation {
             controller,
-            brokers: brokers.into_values().collect(),
-            registrations,
+            brokers,
             topics_count: cluster.topics.len(),
             partitions_count: 0,
             offline: Vec::new(),
@@ -139,7 +88,7 @@ impl Observation {
     fn add_partitions(&mut self, session: &Session, cluster: &Cluster) {
         let reassignments = match self.controller {
             Controller::Absent => Reassignments::default(),
-            Controller::Active | Controller::Unknown(_) => {
+            Controller::Active(_) | Controller::Unknown(_) => {
                 Reassignments::fetch(session, cluster.topics.values(), BROKER_TIMEOUT)
             }
         };
@@ -167,62 +116,6 @@ fn led_by(cluster: &Cluster, brokers: &[BrokerId]) -> Vec<TopicPartition> {
         tps.extend(led.map(|partition| topic.tp(partition)));
     }
     tps
-}
-
-type Brokers = BTreeMap<BrokerId, BrokerHealth>;
-
-/// Sends a request to each listed broker. The metadata lists a dead one until its session expires.
-fn probe_brokers(session: &Session, cluster: &Cluster) -> Brokers {
-    let admin = session.client.admin();
-    let probe = async |broker: &BrokerInfo| {
-        let reason = match tokio::time::timeout(BROKER_TIMEOUT, admin.features(broker.id)).await {
-            Ok(Ok(_)) => None,
-            Ok(Err(error)) if error.is_unsupported() => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(_) => Some(format!("no response within {} s", BROKER_TIMEOUT.as_secs())),
-        };
-        let state = if reason.is_some() { BrokerState::Unreachable } else { BrokerState::Up };
-        let address = Some(broker.address.clone());
-        (broker.id, BrokerHealth { id: broker.id.get(), address, state, reason })
-    };
-    session.block_on(concurrently(cluster.brokers.values().map(probe))).into_iter().collect()
-}
-
-fn add_replica_holders(brokers: &mut Brokers, cluster: &Cluster) {
-    let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
-    for id in partitions.flat_map(|partition| &partition.replicas) {
-        brokers.entry(*id).or_insert_with(|| missing(*id, None, "it still has replicas"));
-    }
-}
-
-fn add_fenced(brokers: &mut Brokers, session: &Session, up: &[BrokerId]) -> Registrations {
-    let mut registrations = Registrations::Failed("no broker responds".to_owned());
-    // An isolated broker does not know who was fenced, and an upgrade mixes versions.
-    let admin = session.client.admin().within(BROKER_TIMEOUT);
-    for listed in session.block_on(concurrently(up.iter().map(|id| admin.fenced_brokers(*id)))) {
-        let fenced = match (listed, &registrations) {
-            (Ok(Some(fenced)), _) => fenced,
-            (Ok(None) | Err(_), Registrations::Listed) => continue,
-            (Ok(None), _) => {
-                registrations = Registrations::Unsupported;
-                continue;
-            }
-            (Err(error), _) => {
-                registrations = Registrations::Failed(error.to_string());
-                continue;
-            }
-        };
-        registrations = Registrations::Listed;
-        for BrokerInfo { id, address, .. } in fenced {
-            brokers.insert(id, missing(id, Some(address), "it is registered, but fenced"));
-        }
-    }
-    registrations
-}
-
-fn missing(id: BrokerId, address: Option<String>, reason: &str) -> BrokerHealth {
-    let reason = Some(reason.to_owned());
-    BrokerHealth { id: id.get(), address, state: BrokerState::Missing, reason }
 }
 
 /// Looks for topics that the metadata omitted. The log directories name all topics of a broker,
