@@ -198,9 +198,7 @@ pub(super) fn write_escaped(out: &mut Vec<u8>, mut bytes: &[u8]) {
 
 /// Appends two lowercase hex digits for each byte.
 pub(super) fn write_hex(out: &mut Vec<u8>, bytes: &[u8]) {
-    let start = out.len();
-    out.resize(start + 2 * bytes.len(), 0);
-    hex::encode_to_slice(bytes, &mut out[start..]).expect("each byte has room for two digits");
+    hex_simd::encode_append(bytes, out, hex_simd::AsciiCase::Lower);
 }
 
 /// Appends a number in decimal digits.
