@@ -561,7 +561,7 @@ pub mod protocol {
 #[cfg(feature = "console")]
 pub mod records {
     pub mod csv_output {
-        pub use crate::records::csv_output::CsvWriter;
+        pub use crate::records::csv_output::{CsvCells, CsvWriter};
     }
 
     pub mod escape {
@@ -787,7 +787,7 @@ pub mod tools {
 
     pub mod read {
         pub mod backward_search {
-            pub use crate::tools::read::backward_search::{Match, Tail};
+            pub use crate::tools::read::backward_search::{ByTime, Match, Tail};
         }
 
         pub mod range_reader {

@@ -38,7 +38,7 @@ impl Rendering {
     }
 }
 
-pub(super) fn write_escaped(out: &mut Vec<u8>, bytes: &[u8]) {
+fn write_escaped(out: &mut Vec<u8>, bytes: &[u8]) {
     if bytes.iter().all(|byte| matches!(byte, b' '..=b'~')) {
         out.extend_from_slice(bytes);
         return;

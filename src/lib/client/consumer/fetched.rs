@@ -2,7 +2,7 @@
 //! and records before the position.
 
 use std::collections::BTreeSet;
-use std::ops::{ControlFlow, Range};
+use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use bytes::Bytes;
 
@@ -168,6 +168,36 @@ impl Fetched {
         self.records.len()
     }
 
+    /// Returns a copy that does not keep the rest of the response in memory.
+    #[doc(hidden)]
+    pub fn detached(&self) -> Fetched {
+        Fetched { records: Bytes::copy_from_slice(&self.records), ..self.clone() }
+    }
+
+    /// Hides the records before `offset`.
+    #[doc(hidden)]
+    pub fn skip_to(&mut self, offset: Offset) {
+        self.from = self.from.max(offset);
+    }
+
+    /// Returns whether compaction or retention has removed a record from the fetched offsets before
+    /// `end`. Markers and aborted records are not removed, but only hidden.
+    #[doc(hidden)]
+    pub fn has_removed_before(&self, end: Offset) -> bool {
+        let mut expected = self.from.get();
+        for batch in split_batches(&self.records).flatten() {
+            let header = batch.header();
+            if header.base_offset >= end.get() {
+                break;
+            }
+            if header.base_offset > expected || header.records_count <= header.last_offset_delta {
+                return true;
+            }
+            expected = header.last_offset().saturating_add(1);
+        }
+        expected < self.next.min(end).get()
+    }
+
     /// Iterates over the batches, skipping those with no record to deliver. A batch that cannot be
     /// decompressed yields [`ClientError::CorruptRecords`].
     ///
@@ -241,6 +271,28 @@ impl<'a> StoredBatch<'a> {
     pub fn is_worth_a_thread(&self) -> bool {
         self.batch.bytes().len() >= 2 << 10
             && self.batch.header().attributes.compression() != Ok(Compression::None)
+    }
+
+    /// Returns the offsets of the batch, from the consumer's position on.
+    pub fn offsets(&self) -> Range<Offset> {
+        let header = self.batch.header();
+        let from = self.fetched.from;
+        let clamp = |offset| Offset::new(offset).map_or(from, |offset| offset.max(from));
+        clamp(header.base_offset)..clamp(header.last_offset().saturating_add(1))
+    }
+
+    /// Returns the bounds that the header gives for the records' timestamps. It has no minimum,
+    /// unless all records have the same timestamp.
+    pub fn timestamp_bounds(&self) -> RangeInclusive<i64> {
+        let header = self.batch.header();
+        let is_uniform = header.last_offset_delta == 0
+            || header.attributes.timestamp_type() == TimestampType::LogAppendTime;
+        match header.max_timestamp {
+            // Some producers do not set the maximum.
+            ..0 => i64::MIN..=i64::MAX,
+            max if is_uniform => max..=max,
+            max => i64::MIN..=max,
+        }
     }
 
     /// Decompresses the records.

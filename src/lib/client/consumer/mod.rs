@@ -282,6 +282,11 @@ impl Consumer {
         self.shared.state().merge_fetch_bytes = Some(partition_bytes);
     }
 
+    /// Restores the configured fetch sizes after [`Consumer::enable_merge_mode`].
+    pub fn disable_merge_mode(&mut self) {
+        self.shared.state().merge_fetch_bytes = None;
+    }
+
     /// Replaces the assignment with these partitions.
     ///
     /// # Errors

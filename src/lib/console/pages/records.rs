@@ -18,9 +18,10 @@ use crate::console::scan::query::{
     Cursor, RecordQuery, Resolved, SELECTION, format_cursor, parse_cursor,
 };
 use crate::console::scan::{self, Output, Scanner};
-use crate::records::csv_output::CsvWriter;
+use crate::records::csv_output::{CsvCells, CsvWriter};
 use crate::records::jsonl;
 use crate::records::record::RecordView;
+use crate::records::terminal::Rendering;
 use crate::tools::offsets::Watermarks;
 use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::range_reader::Ranges;
@@ -311,15 +312,20 @@ impl Row {
 pub async fn export(request: &PageRequest) -> Result<Response> {
     let query = RecordQuery::parse(request)?;
     let console = request.console.clone();
-    let mut csv = match request.text("format") {
+    let cells = match request.text("format") {
         "jsonl" => None,
-        "csv" => Some(CsvWriter::new(true)),
+        "csv" => Some(CsvCells::Spreadsheet),
+        "exact.csv" => Some(CsvCells::Exact),
         other => {
             return Err(PageError::invalid(format!(
-                "unknown export format '{other}': use jsonl or csv"
+                "unknown export format '{other}': use jsonl, csv or exact.csv"
             )));
         }
     };
+    let mut csv = cells.map(|cells| CsvWriter::new(true, cells, Rendering::Raw));
+    if let Some(csv) = &mut csv {
+        csv.hold_rows();
+    }
     let file_name = format!("{}.{}", query.topic, request.text("format"));
     let mut write = move |output: &Output| {
         let mut scanner = Scanner::new(&console, &query, output)?;
@@ -330,7 +336,8 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
             return Err(error.into());
         }
         // Without a byte order mark, Excel does not read CSV as UTF-8.
-        let mut chunk = if csv.is_some() { "\u{feff}".into() } else { Vec::new() };
+        let mut chunk =
+            if cells == Some(CsvCells::Spreadsheet) { "\u{feff}".into() } else { Vec::new() };
         scanner.read(ranges, &mut |view, embed, results| {
             match (&mut csv, results) {
                 (None, None) => jsonl::write(&mut chunk, view, embed),
@@ -340,6 +347,9 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
                     for line in lines.lines() {
                         csv.write_json(&mut chunk, line.as_bytes()).map_err(PageError::invalid)?;
                     }
+                    if csv.is_full() {
+                        csv.release(&mut chunk);
+                    }
                 }
             }
             if chunk.len() < EXPORT_CHUNK_BYTES {
@@ -348,6 +358,9 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
                 output.send(std::mem::take(&mut chunk))
             }
         })?;
+        if let Some(csv) = &mut csv {
+            csv.release(&mut chunk);
+        }
         output.send(chunk)
     };
     let has_trailer = request.has("trailer");

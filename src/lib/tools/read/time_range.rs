@@ -2,22 +2,19 @@
 //!
 //! ListOffsets finds the first offset at or after a time. No record of a range precedes that offset
 //! for its start, but many can follow that offset for its end: it may belong to a transaction
-//! marker, which has the time of the commit, or to a record that came early.
+//! marker, which has the time of the commit, or to a record that came early. No index finds
+//! the last record before a time, so a reader has to search up to the end of the log.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use super::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::client::consumer::StoredBatch;
 use crate::client::{Client, ClientError, Consumer, Fetched};
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
 use crate::tools::Reporter;
 use crate::tools::offsets::{self, Watermarks};
 use crate::types::{CollectMap as _, Offset, TopicPartition};
-
-/// The search for late records ends after this many consecutive newer records, or after this many
-/// bytes of their keys and values.
-const LOOKAHEAD_RECORDS: usize = 100_000;
-const LOOKAHEAD_BYTES: usize = 16 << 20;
 
 /// The timestamps that a range selects. Records without a timestamp count as older than all others.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,6 +42,12 @@ impl TimeFilter {
         self.start_ms.is_none_or(|start| timestamp_ms >= start) && !self.has_ended(timestamp_ms)
     }
 
+    /// Returns false if the header of a batch shows that none of its records lies in the range.
+    pub fn may_contain(self, batch: &StoredBatch<'_>) -> bool {
+        let (min_ms, max_ms) = batch.timestamp_bounds().into_inner();
+        self.start_ms.is_none_or(|start| max_ms >= start) && !self.has_ended(min_ms)
+    }
+
     /// Returns whether a timestamp is at or after the end of the range.
     #[inline]
     pub fn has_ended(self, timestamp_ms: i64) -> bool {
@@ -57,7 +60,7 @@ impl TimeFilter {
 pub struct RangeEnd {
     /// The first record at or after the end time, or the end of the log.
     pub first_newer: Offset,
-    /// The offset from which the search found only such records.
+    /// The offset from which the log has only such records.
     pub end: Offset,
 }
 
@@ -87,7 +90,7 @@ pub async fn resolve(
     Ok(starts.into_iter().zip(ends).map(|((tp, start), end)| (tp, start.min(end)..end)).collect())
 }
 
-/// Finds where a range that ends at `end_ms` ends in each partition, by reading the records that
+/// Finds where a range that ends at `end_ms` ends in each partition, by reading all records that
 /// follow the offset for that time.
 pub async fn find_ends(
     client: &Client,
@@ -109,10 +112,7 @@ pub async fn find_ends(
         match reader.next(&mut consumer, reporter).await? {
             Some(RangeEvent::Records { fetched, .. }) => {
                 let Some(search) = searches.get_mut(fetched.tp()) else { continue };
-                let flow = search.examine(&fetched, end_ms)?;
-                if flow.is_break() {
-                    reader.finish(&mut consumer, fetched.tp());
-                }
+                search.examine(&fetched, end_ms)?;
             }
             Some(RangeEvent::Truncated { tp, end }) => {
                 if let Some(search) = searches.get_mut(&tp) {
@@ -134,47 +134,48 @@ pub async fn find_ends(
 struct Search {
     offsets: Range<Offset>,
     first_newer: Option<Offset>,
-    /// The newer records since the last older one.
-    run: Option<Run>,
-}
-
-struct Run {
-    start: Offset,
-    records: usize,
-    bytes: usize,
+    /// The first of the newer records since the last older one.
+    run_start: Option<Offset>,
 }
 
 impl Search {
     fn new(offsets: Range<Offset>) -> Search {
-        Search { offsets, first_newer: None, run: None }
+        Search { offsets, first_newer: None, run_start: None }
     }
 
-    /// Breaks when the search is complete.
-    fn examine(&mut self, fetched: &Fetched, end_ms: i64) -> Result<ControlFlow<()>, ClientError> {
-        fetched.for_each(|record| {
-            if record.offset >= self.offsets.end {
-                return ControlFlow::Break(());
+    /// Decompresses only the batches that may have both older and newer records.
+    fn examine(&mut self, fetched: &Fetched, end_ms: i64) -> Result<(), ClientError> {
+        for batch in fetched.stored_batches() {
+            let batch = batch?;
+            let (min_ms, max_ms) = batch.timestamp_bounds().into_inner();
+            if min_ms >= end_ms || max_ms < end_ms {
+                self.observe(batch.offsets().start, min_ms >= end_ms);
+                continue;
             }
-            if record.timestamp.is_none_or(|time| time.0 < end_ms) {
-                self.run = None;
-                return ControlFlow::Continue(());
-            }
-            self.first_newer.get_or_insert(record.offset);
-            let run = self.run.get_or_insert(Run { start: record.offset, records: 0, bytes: 0 });
-            run.records += 1;
-            run.bytes += record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-            if run.records > LOOKAHEAD_RECORDS || run.bytes > LOOKAHEAD_BYTES {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        })
+            let _ = batch.decompress()?.for_each(&mut |record| {
+                self.observe(record.offset, record.timestamp.is_some_and(|time| time.0 >= end_ms));
+                ControlFlow::<()>::Continue(())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn observe(&mut self, offset: Offset, is_newer: bool) {
+        if offset >= self.offsets.end {
+            return;
+        }
+        if is_newer {
+            self.first_newer.get_or_insert(offset);
+            self.run_start.get_or_insert(offset);
+        } else {
+            self.run_start = None;
+        }
     }
 
     fn result(self) -> RangeEnd {
         RangeEnd {
             first_newer: self.first_newer.unwrap_or(self.offsets.end),
-            end: self.run.map_or(self.offsets.end, |run| run.start),
+            end: self.run_start.unwrap_or(self.offsets.end),
         }
     }
 }

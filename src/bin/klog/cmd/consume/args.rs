@@ -163,6 +163,12 @@ pub struct ConsumeArgs {
     /// gets a leading apostrophe.
     #[arg(long, value_name = "TYPE")]
     pub output: Option<OutputType>,
+    /// With --output csv, write cells unchanged
+    ///
+    /// Use it for a database. Formulas get no apostrophe, and an empty string is "" while null is
+    /// empty.
+    #[arg(long, hide_short_help = true)]
+    pub exact_cells: bool,
     /// Filter and project records with a jq expression
     ///
     /// Its input is the object that '-J --value json' prints: .key, .value, .headers, .topic,

@@ -35,9 +35,8 @@ pub fn command() -> Subcommand {
              means the end, but a range N:M waits for its offsets.\n\n\
              TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as \
              -1h. Without a UTC offset it is local time (TZ). With a range or -e, only records \
-             whose own timestamps lie in the range are printed. klog looks for late records until \
-             a partition has more than 100,000 newer records in a row, or 16 MiB of them. With \
-             -g, it stops at the first newer record.\n\n\
+             whose own timestamps lie in the range are printed. klog looks for late records up to \
+             the end of the log. With -g, it stops at the first newer record.\n\n\
              Commits (-g):\nAn offset is committed only after its record has been read from \
              stdout, and klog waits for that before it exits. It commits once per second; change \
              this with -X auto.commit.interval.ms=MS or -X enable.auto.commit=false. The first \

@@ -9,25 +9,25 @@ use klog::internal::tools::offsets::BEST_EFFORT_TIMEOUT;
 use klog::internal::types::CollectMap as _;
 use klog::types::{BrokerId, Offset, TopicPartition};
 
-use super::plan::Plan;
-use super::reader::Reader;
+use super::poll::Poller;
 use super::timeouts::NOTICE_AFTER;
+use super::watch::Follower;
 
-impl Reader<'_> {
+impl Poller<'_, '_> {
     /// Starts to consume partitions that have become available, and warns about stalled ones.
-    pub async fn follow_changes(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
-        self.add_new_partitions(plan).await;
-        self.warn_stalled(plan);
-        self.resolve_starts(plan).await
+    pub async fn follow_changes(&mut self) -> Result<(), ClientError> {
+        self.add_new_partitions().await;
+        self.warn_stalled();
+        self.resolve_starts().await
     }
 
     /// Assigns new partitions from their start.
-    async fn add_new_partitions(&mut self, plan: &mut Plan) {
-        let Some(watcher) = &mut self.watcher else { return };
+    async fn add_new_partitions(&mut self) {
+        let Some(Follower { watcher: Some(watcher), .. }) = &mut self.follower else { return };
         let Some(found) = watcher.poll(|| self.consumer.assignment()).await else { return };
         let expired = watcher.take_expired();
         self.consumer.unassign(&expired);
-        self.first_ends.retain(|tp, _| !expired.contains(tp));
+        self.waits.first_ends.retain(|tp, _| !expired.contains(tp));
         for tp in found {
             // A partition that was missing resumes at its position. The consumer restarts it if the
             // topic was recreated.
@@ -43,15 +43,16 @@ impl Reader<'_> {
                     continue;
                 }
             }
-            self.out.debug(format!("found new partition {tp}"));
-            plan.add(tp);
+            self.sink.out.debug(format!("found new partition {tp}"));
+            self.plan.add(tp);
         }
     }
 
     /// Resolves the start offsets of partitions whose leaders were unavailable at first and have
     /// now responded.
-    async fn resolve_starts(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
-        let starts: BTreeMap<TopicPartition, Offset> = plan
+    async fn resolve_starts(&mut self) -> Result<(), ClientError> {
+        let starts: BTreeMap<TopicPartition, Offset> = self
+            .plan
             .unresolved()
             .filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?)))
             .collect_map();
@@ -70,9 +71,11 @@ impl Reader<'_> {
         let mut ends = response.into_iter().flatten().collect_map();
         for (tp, start) in starts {
             let from = match ends.remove(&tp) {
-                Some(Ok(end)) => plan.resolve_start(&tp, start, end.offset.unwrap_or_default()),
+                Some(Ok(end)) => {
+                    self.plan.resolve_start(&tp, start, end.offset.unwrap_or_default())
+                }
                 Some(Err(error)) if !error.is_retriable() => {
-                    self.fail(&tp, error, plan)?;
+                    self.fail(&tp, error)?;
                     continue;
                 }
                 Some(Err(_)) | None => None,
@@ -88,28 +91,34 @@ impl Reader<'_> {
     }
 
     /// Warns about unresponsive leaders, because follow mode waits for them indefinitely.
-    fn warn_stalled(&mut self, plan: &Plan) {
-        if plan.has_end() || Instant::now() < self.stalls.next_check {
+    fn warn_stalled(&mut self) {
+        let Some(Follower { stalls, .. }) = &mut self.follower else { return };
+        if Instant::now() < stalls.next_check {
             return;
         }
         // There is a separate warning if no broker is reachable.
         if self.consumer.unreachable().is_some() {
-            self.stalls.forget_suspects();
+            stalls.forget_suspects();
             return;
         }
-        self.stalls.next_check = Instant::now() + NOTICE_AFTER;
-        let waiting =
-            plan.open().iter().filter(|tp| self.consumer.waits_for_leader(tp)).cloned().collect();
-        let stalled = self.stalls.update(waiting);
-        let resumed = self.stalls.take_resumed(plan.open());
+        stalls.next_check = Instant::now() + NOTICE_AFTER;
+        let waiting = self
+            .plan
+            .open()
+            .iter()
+            .filter(|tp| self.consumer.waits_for_leader(tp))
+            .cloned()
+            .collect();
+        let stalled = stalls.update(waiting);
+        let resumed = stalls.take_resumed(self.plan.open());
         if !resumed.is_empty() {
             let names: Vec<String> = resumed.iter().map(ToString::to_string).collect();
-            self.out.warn(format!("fetching {} again", names.join(", ")));
+            self.sink.out.warn(format!("fetching {} again", names.join(", ")));
         }
         let cluster = self.consumer.client().cluster();
         let errors = stalled.iter().map(|tp| (tp, self.consumer.fetch_error(tp)));
         for line in stall_warnings(&cluster, errors) {
-            self.out.warn(line);
+            self.sink.out.warn(line);
         }
     }
 }

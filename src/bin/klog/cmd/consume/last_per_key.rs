@@ -7,11 +7,13 @@
 //! before a pass reaches it. A fixed end would then omit a live key. The new record precedes the
 //! end offset in any later fetch response, so a fetch with a gap in its offsets moves the end
 //! there. The second pass prints such a new record for each selected record that has vanished.
+//!
+//! An earlier state is unknown once records were removed from before its end: a later record may
+//! have superseded them, and nothing tells which keys they had.
 
 use std::ops::ControlFlow;
-use std::time::Instant;
 
-use klog::client::{ClientError, ConsumerRecord, Fetched, Position};
+use klog::client::{ClientError, Consumer, ConsumerRecord, Fetched, Position};
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::tools::offsets;
 use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
@@ -20,7 +22,8 @@ use klog::types::{Offset, TopicPartition};
 use super::key_offsets::KeyOffsets;
 use super::options::Options;
 use super::plan::Plan;
-use super::reader::{Interrupted, Outcome, Reader};
+use super::range_scan::next_event;
+use super::sink::Sink;
 use super::stdout::FlushUntil;
 use crate::error::Failure;
 use crate::output::report::count_of;
@@ -42,6 +45,12 @@ struct Partition {
     follows_compaction: bool,
     keys: KeyOffsets,
     null_keys: u64,
+    /// Whether compaction or retention had removed records before the first pass read them.
+    has_gaps: bool,
+    /// Whether the last record of the first pass is also the last of the log.
+    reaches_log_end: bool,
+    /// Whether the first pass has left out a record for its timestamp.
+    has_newer: bool,
     /// Where the first pass ended.
     selected_end: Offset,
     /// The selected offsets, in ascending order, and how many of them the second pass has passed.
@@ -63,14 +72,19 @@ impl Partition {
                 return ControlFlow::Break(());
             }
             count += 1;
+            self.reaches_log_end = Some(record.offset.next()) == fetched.end();
             match record.key {
                 _ if !self.follows_compaction
-                    && options.times.has_ended(record.timestamp.map_or(-1, |time| time.0)) => {}
+                    && options.times.has_ended(record.timestamp.map_or(-1, |time| time.0)) =>
+                {
+                    self.has_newer = true
+                }
                 Some(key) => self.keys.set(key, record.value.and(Some(record.offset))),
                 None => self.null_keys += 1,
             }
             ControlFlow::Continue(())
         })?;
+        self.has_gaps |= fetched.has_removed_before(limit);
         self.advance(fetched, count < (limit - self.position).get());
         Ok(())
     }
@@ -89,6 +103,12 @@ impl Partition {
         if self.follows_compaction && misses_records {
             self.end = self.end.max(fetched.end().unwrap_or_default());
         }
+    }
+
+    /// Returns whether the first pass may have missed keys. Compaction preserves the current state.
+    fn may_lack_keys(&self) -> bool {
+        let is_current = self.follows_compaction || self.reaches_log_end && !self.has_newer;
+        self.has_gaps && !is_current
     }
 
     fn start_printing(&mut self) {
@@ -149,179 +169,173 @@ fn check_shared_keys(partitions: &[Partition]) -> Result<(), Failure> {
     Ok(())
 }
 
-impl Reader<'_> {
-    pub(super) async fn last_per_key(
-        &mut self,
-        plan: &Plan,
-        options: &Options,
-    ) -> anyhow::Result<Outcome> {
-        let partition = |(tp, start): (TopicPartition, Position)| Partition {
-            position: start.offset().unwrap_or_default(),
-            end: plan.end(&tp).unwrap_or_default(),
-            follows_compaction: options.range.to == Some(OffsetExpr::End),
-            tp,
-            keys: KeyOffsets::new(),
-            null_keys: 0,
-            selected_end: Offset::ZERO,
-            selected: Vec::new(),
-            passed: 0,
-            vanished: Vec::new(),
-            replaced: 0,
-        };
+/// Prints the last record of each key in the ranges of `plan`.
+pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> anyhow::Result<()> {
+    let range = sink.options.range;
+    let wants_all =
+        matches!(range.from, None | Some(OffsetExpr::Start)) && sink.options.backlog.is_none();
+    let partition = |(tp, start): (TopicPartition, Position)| Partition {
+        position: start.offset().unwrap_or_default(),
+        end: plan.end(&tp).unwrap_or_default(),
+        follows_compaction: range.to == Some(OffsetExpr::End),
+        tp,
+        keys: KeyOffsets::new(),
+        null_keys: 0,
+        has_gaps: wants_all && start.offset() > Some(Offset::ZERO),
+        reaches_log_end: false,
+        has_newer: false,
+        selected_end: Offset::ZERO,
+        selected: Vec::new(),
+        passed: 0,
+        vanished: Vec::new(),
+        replaced: 0,
+    };
 
-        let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
-        let _ = self.run_pass(Pass::Select, &mut partitions, plan, options).await?;
-        check_shared_keys(&partitions)?;
+    let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
+    let _ = run_pass(sink, consumer, Pass::Select, &mut partitions, plan).await?;
+    check_shared_keys(&partitions)?;
 
-        for partition in &mut partitions {
-            partition.start_printing();
+    for partition in &mut partitions {
+        partition.start_printing();
+    }
+    let printed = run_pass(sink, consumer, Pass::Print, &mut partitions, plan).await?;
+    let is_complete = printed.is_continue();
+    sink.flush(consumer, FlushUntil::Written)?;
+    for partition in
+        partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction)
+    {
+        partition.pass_before(partition.end);
+        if !partition.vanished.is_empty() {
+            let count = count_of(partition.vanished.len() as u64, "record");
+            let message = format!(
+                "{}: compaction or retention removed {count} of the result during the run",
+                partition.tp
+            );
+            sink.report_incomplete(consumer, &Failure::failed("source_cut", message));
         }
-        let printed = self.run_pass(Pass::Print, &mut partitions, plan, options).await?;
-        let is_complete = printed.is_continue();
-        self.flush_stdout(FlushUntil::Written)?;
-        for partition in
-            partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction)
+    }
+
+    let lacking = partitions.iter().filter(|partition| partition.may_lack_keys());
+    let names: Vec<String> = lacking.map(|partition| partition.tp.to_string()).collect();
+    if !names.is_empty() {
+        let message = format!(
+            "keys may be missing or outdated: compaction or retention has removed records of {}, \
+             so the state at the end of the range is unknown",
+            names.join(", ")
+        );
+        let hint = "omit the end in -o to get the current values";
+        sink.report_incomplete(consumer, &Failure::failed("source_cut", message).hint(hint));
+    }
+
+    let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
+    if null_keys > 0 {
+        sink.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
+    }
+    Ok(())
+}
+
+/// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.
+async fn run_pass(
+    sink: &mut Sink<'_>,
+    consumer: &mut Consumer,
+    pass: Pass,
+    partitions: &mut [Partition],
+    plan: &Plan,
+) -> anyhow::Result<ControlFlow<()>> {
+    let truncated = |tp: &TopicPartition| {
+        Failure::failed("source_cut", format!("{tp} was truncated while it was read"))
+            .hint("run the command again")
+    };
+    // Each round reads up to the ends that the previous round left.
+    loop {
+        let open = partitions.iter().filter(|partition| partition.position < partition.end);
+        let ranges: Ranges = open
+            .map(|partition| (partition.tp.clone(), partition.position..partition.end))
+            .collect();
+        if ranges.is_empty() {
+            return Ok(ControlFlow::Continue(()));
+        }
+        if let Some(tp) =
+            ranges.keys().find(|tp| plan.is_recreated(&consumer.client().cluster(), &tp.topic))
         {
-            partition.pass_before(partition.end);
-            if !partition.vanished.is_empty() {
-                let count = count_of(partition.vanished.len() as u64, "record");
-                let message = format!(
-                    "{}: compaction or retention removed {count} of the result during the run",
-                    partition.tp
-                );
-                self.out.error(&Failure::failed("source_cut", message));
-                self.failed = true;
-            }
+            return Err(ClientError::TopicRecreated { tp: tp.clone() }.into());
         }
 
-        let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
-        if null_keys > 0 {
-            self.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
-        }
-        Ok(self.outcome())
-    }
+        let mut reader = RangeReader::start(consumer, ranges.clone()).await?;
+        let timed_out = "timed out before the end";
+        while let Some(event) = next_event(&mut reader, consumer, sink, timed_out).await? {
+            let fetched = match event {
+                RangeEvent::Records { fetched, .. } if fetched.rewound().is_some() => {
+                    return Err(truncated(fetched.tp()).into());
+                }
+                RangeEvent::Records { fetched, .. } => fetched,
+                RangeEvent::Truncated { tp, .. } => return Err(truncated(&tp).into()),
+                RangeEvent::Failed { error, .. } => return Err(error.into()),
+            };
 
-    /// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.
-    async fn run_pass(
-        &mut self,
-        pass: Pass,
-        partitions: &mut [Partition],
-        plan: &Plan,
-        options: &Options,
-    ) -> anyhow::Result<ControlFlow<()>> {
-        let truncated = |tp: &TopicPartition| {
-            Failure::failed("source_cut", format!("{tp} was truncated while it was read"))
-                .hint("run the command again")
-        };
-        // Each round reads up to the ends that the previous round left.
-        loop {
-            let open = partitions.iter().filter(|partition| partition.position < partition.end);
-            let ranges: Ranges = open
-                .map(|partition| (partition.tp.clone(), partition.position..partition.end))
-                .collect();
-            if ranges.is_empty() {
-                return Ok(ControlFlow::Continue(()));
-            }
-            if let Some(tp) = ranges
-                .keys()
-                .find(|tp| plan.is_recreated(&self.consumer.client().cluster(), &tp.topic))
-            {
-                return Err(ClientError::TopicRecreated { tp: tp.clone() }.into());
-            }
-
-            let mut reader = RangeReader::start(&mut self.consumer, ranges.clone()).await?;
-            let mut last_fetch = Instant::now();
-            while !reader.is_done() {
-                let event = tokio::select! {
-                    event = reader.next(&mut self.consumer, &self.out) => event?,
-                    () = self.shutdown.wait() => return Err(Interrupted.into()),
-                };
-                let fetched = match event {
-                    Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
-                        return Err(truncated(fetched.tp()).into());
-                    }
-                    Some(RangeEvent::Records { fetched, .. }) => fetched,
-                    Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp).into()),
-                    Some(RangeEvent::Failed { error, .. }) => return Err(error.into()),
-                    None if options
-                        .timeout
-                        .is_some_and(|timeout| last_fetch.elapsed() >= timeout) =>
-                    {
-                        return Err(Failure::failed(
-                            "timeout",
-                            "timed out before the end (--timeout)",
-                        )
-                        .into());
-                    }
-                    None => continue,
-                };
-
-                let Ok(index) =
-                    partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp()))
-                else {
-                    continue;
-                };
-                let partition = &mut partitions[index];
-                offsets::warn_discontinuity(&self.out, &fetched, Some(partition.end));
-                match pass {
-                    Pass::Select => partition.select(&fetched, options)?,
-                    Pass::Print => {
-                        let flow = self.print_selected(partition, &fetched, options.count)?;
-                        if flow.is_break() {
-                            return Ok(flow);
-                        }
+            let Ok(index) = partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp()))
+            else {
+                continue;
+            };
+            let partition = &mut partitions[index];
+            offsets::warn_discontinuity(&sink.out, &fetched, Some(partition.end));
+            match pass {
+                Pass::Select => partition.select(&fetched, sink.options)?,
+                Pass::Print => {
+                    let flow = print_selected(sink, consumer, partition, &fetched)?;
+                    if flow.is_break() {
+                        return Ok(flow);
                     }
                 }
-                last_fetch = Instant::now();
             }
+        }
 
-            // A range can also end without a fetch, after retention has moved the position.
-            for partition in partitions.iter_mut() {
-                partition.position = partition
-                    .position
-                    .max(ranges.get(&partition.tp).map_or(Offset::ZERO, |range| range.end));
+        // A range can also end without a fetch, after retention has moved the position.
+        for partition in partitions.iter_mut() {
+            let end = ranges.get(&partition.tp).map_or(Offset::ZERO, |range| range.end);
+            partition.has_gaps |= pass == Pass::Select && partition.position < end;
+            partition.position = partition.position.max(end);
+        }
+    }
+}
+
+/// Runs the second pass over one fetch. Breaks if `-c` is reached.
+fn print_selected(
+    sink: &mut Sink<'_>,
+    consumer: &Consumer,
+    partition: &mut Partition,
+    fetched: &Fetched,
+) -> anyhow::Result<ControlFlow<()>> {
+    let index = sink.stdout.index(fetched.tp());
+    let limit = partition.limit(fetched);
+    let is_wanted = partition.replaced < partition.vanished.len()
+        || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
+    if is_wanted {
+        let flow = fetched.for_each(|record| {
+            if record.offset >= limit {
+                return ControlFlow::Continue(());
             }
+            let is_selected = partition.takes(record);
+            if !is_selected {
+                return ControlFlow::Continue(());
+            }
+            let is_printed = sink.printer.print(sink.stdout.buffer(), fetched, record);
+            if !is_printed {
+                return ControlFlow::Continue(());
+            }
+            let stop = sink.finish_record(consumer, fetched.tp(), index, record.offset.next());
+            stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
+        })?;
+        if flow.break_value().transpose()?.is_some() {
+            return Ok(ControlFlow::Break(()));
         }
     }
 
-    /// Runs the second pass over one fetch. Breaks if `-c` is reached.
-    fn print_selected(
-        &mut self,
-        partition: &mut Partition,
-        fetched: &Fetched,
-        count: Option<u64>,
-    ) -> anyhow::Result<ControlFlow<()>> {
-        let index = self.stdout.index(fetched.tp());
-        let limit = partition.limit(fetched);
-        let is_wanted = partition.replaced < partition.vanished.len()
-            || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
-        if is_wanted {
-            let flow = fetched.for_each(|record| {
-                if record.offset >= limit {
-                    return ControlFlow::Continue(());
-                }
-                let is_selected = partition.takes(record);
-                if !is_selected {
-                    return ControlFlow::Continue(());
-                }
-                let is_printed = self.printer.print(self.stdout.buffer(), fetched, record);
-                if !is_printed {
-                    return ControlFlow::Continue(());
-                }
-                let stop = self.finish_record(fetched.tp(), index, record.offset.next(), count);
-                stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
-            })?;
-            if flow.break_value().transpose()?.is_some() {
-                return Ok(ControlFlow::Break(()));
-            }
-        }
-
-        partition.pass_before(limit);
-        let is_waiting = partition.replaced < partition.vanished.len();
-        partition.advance(fetched, is_waiting);
-        if !is_waiting && partition.passed == partition.selected.len() {
-            partition.end = partition.position;
-        }
-        Ok(ControlFlow::Continue(()))
+    partition.pass_before(limit);
+    let is_waiting = partition.replaced < partition.vanished.len();
+    partition.advance(fetched, is_waiting);
+    if !is_waiting && partition.passed == partition.selected.len() {
+        partition.end = partition.position;
     }
+    Ok(ControlFlow::Continue(()))
 }

@@ -1,18 +1,28 @@
 //! Merges partitions by timestamp for `--order time`.
+//!
+//! A fetch can grow a thousandfold when it is decompressed. So it waits as it arrived, and only
+//! the next records of each partition are copied out of it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
+use klog::client::{ClientError, ConsumerRecord, Fetched};
+use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::{Offset, TopicPartition};
 
 use super::owned_record::OwnedRecord;
+use super::plan::read_up_to;
 
 /// The buffer budget for all partitions together. A partition that exceeds its part of it is
 /// paused.
 const BUFFER_BYTES_MAX: usize = 32 << 20;
 /// The limit including the fetches that were in flight when their partitions were paused.
 const BUFFER_WITH_OVERSHOOT_BYTES_MAX: usize = 3 * BUFFER_BYTES_MAX;
+/// What the partitions that are being printed may together exceed their budgets by. A batch that
+/// does not fit has to be decompressed again for its remaining records.
+const EXCESS_BYTES_MAX: usize = 16 << 20;
 /// The largest budget of one partition.
 const PARTITION_BYTES_MAX: usize = 4 << 20;
 /// The smallest budget of one partition. Below it, the overhead of each fetch dominates.
@@ -47,41 +57,143 @@ pub struct Merge {
 struct Queue {
     /// The items, each with the value of `waited` when it arrived.
     items: VecDeque<(Duration, Item)>,
-    bytes_len: usize,
+    items_bytes: usize,
+    /// The fetches whose records follow the items.
+    fetches: VecDeque<QueuedFetch>,
+    fetches_bytes: usize,
+    /// Whether a round has taken the last item while there were fetches.
+    is_starved: bool,
     paused: bool,
     /// When the merge started to wait for records that the leader is known to have.
     empty_since: Option<Duration>,
 }
 
-impl Merge {
-    pub fn push(&mut self, tp: &TopicPartition, item: Item) {
-        let queue = match self.queues.get_mut(tp) {
-            Some(queue) => queue,
-            None => self.queues.entry(tp.clone()).or_default(),
-        };
+#[derive(Debug)]
+struct QueuedFetch {
+    fetched: Fetched,
+    /// The offset up to which the fetch counts as consumed.
+    end: Offset,
+    arrived: Duration,
+}
+
+/// Decides whether a record is printed.
+type Filter<'f> = dyn FnMut(&Fetched, &ConsumerRecord<'_>) -> bool + 'f;
+
+impl Queue {
+    fn bytes_len(&self) -> usize {
+        self.items_bytes + self.fetches_bytes
+    }
+
+    fn push(&mut self, arrived: Duration, item: Item) {
         if let Item::Record(record) = &item {
-            queue.bytes_len += record.bytes_len();
+            self.items_bytes += record.bytes_len();
         }
         // Merge consecutive skips.
         if let (Some((_, Item::SkipTo(before))), Item::SkipTo(next)) =
-            (queue.items.back_mut(), &item)
+            (self.items.back_mut(), &item)
         {
             *before = *next;
             return;
         }
-        queue.items.push_back((self.waited, item));
+        self.items.push_back((arrived, item));
     }
 
-    /// Records that a fetch advanced `tp`, whether or not it produced an item.
-    pub fn record_progress(&mut self, tp: &TopicPartition) {
+    /// Copies the matches of a fetch, and returns the offset to continue at if there are too many.
+    /// No batch is started above `bytes_min`, and a batch is left above `bytes_max`.
+    fn copy_matches(
+        &mut self,
+        QueuedFetch { fetched, end, arrived }: &QueuedFetch,
+        (bytes_min, bytes_max): (usize, usize),
+        times: TimeFilter,
+        matches: &mut Filter<'_>,
+    ) -> Result<Option<Offset>, ClientError> {
+        for batch in fetched.stored_batches() {
+            let batch = batch?;
+            let start = batch.offsets().start;
+            if start >= *end || !times.may_contain(&batch) {
+                continue;
+            }
+            if self.items_bytes > bytes_min {
+                return Ok(Some(start));
+            }
+            let flow = batch.decompress()?.for_each(&mut |record| {
+                if record.offset >= *end {
+                    return ControlFlow::Break(None);
+                }
+                if matches(fetched, record) {
+                    self.push(*arrived, Item::Record(OwnedRecord::copy(fetched, record, None)));
+                }
+                if self.items_bytes > bytes_max {
+                    return ControlFlow::Break(Some(record.offset.next()));
+                }
+                ControlFlow::Continue(())
+            })?;
+            if let ControlFlow::Break(next) = flow {
+                return Ok(next);
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl Merge {
+    /// Adds the records of a fetch that precede `end`.
+    pub fn push_fetch(&mut self, fetched: &Fetched, end: Option<Offset>) {
+        self.record_progress(fetched.tp());
+        let queue = self.queues.entry(fetched.tp().clone()).or_default();
+        queue.fetches_bytes += fetched.bytes_len();
+        let end = read_up_to(fetched, end);
+        queue.fetches.push_back(QueuedFetch {
+            fetched: fetched.detached(),
+            end,
+            arrived: self.waited,
+        });
+    }
+
+    /// Records that a fetch advanced `tp`, whether or not it will produce an item.
+    fn record_progress(&mut self, tp: &TopicPartition) {
         self.updates_count += 1;
         if let Some(queue) = self.queues.get_mut(tp) {
             queue.empty_since = None;
         }
     }
 
+    /// Turns fetches into items, in each queue that is less than half full. Call it before a round.
+    pub fn fill(
+        &mut self,
+        active_count: usize,
+        times: TimeFilter,
+        matches: &mut Filter<'_>,
+    ) -> Result<(), ClientError> {
+        let budget = self.budget(active_count);
+        let excess = self.queues.values().map(|queue| queue.items_bytes.saturating_sub(budget));
+        let mut spare = EXCESS_BYTES_MAX.saturating_sub(excess.sum());
+        for queue in self.queues.values_mut() {
+            let limits = (budget / 2, if queue.is_starved { budget + spare } else { budget });
+            queue.is_starved = false;
+            while queue.items_bytes <= budget / 2
+                && let Some(mut first) = queue.fetches.pop_front()
+            {
+                if let Some(next) = queue.copy_matches(&first, limits, times, matches)? {
+                    first.fetched.skip_to(next);
+                    queue.fetches.push_front(first);
+                } else {
+                    queue.fetches_bytes -= first.fetched.bytes_len();
+                    queue.push(first.arrived, Item::SkipTo(first.end));
+                }
+                spare = spare.saturating_sub(queue.items_bytes.saturating_sub(budget));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the last round ended because a queue has to be filled.
+    pub fn is_starved(&self) -> bool {
+        self.queues.values().any(|queue| queue.is_starved)
+    }
+
     pub fn has_records(&self) -> bool {
-        self.queues.values().any(|queue| queue.bytes_len > 0)
+        self.queues.values().any(|queue| queue.bytes_len() > 0)
     }
 
     /// Advances the merge's clock by the duration of a poll.
@@ -111,6 +223,7 @@ impl Merge {
             heads: BinaryHeap::new(),
             has_empty_open,
             has_empty_behind: false,
+            is_starved: false,
             expired_count: 0,
         };
         round.queues.extend(&mut self.queues);
@@ -123,7 +236,7 @@ impl Merge {
     /// Returns the buffer budget of each partition, in bytes, if `active_count` partitions have
     /// more records.
     pub fn budget(&self, active_count: usize) -> usize {
-        let holding_count = self.queues.values().filter(|queue| queue.bytes_len > 0).count();
+        let holding_count = self.queues.values().filter(|queue| queue.bytes_len() > 0).count();
         // Change the budget in powers of two, because each change makes the fetch session list
         // every partition again.
         (BUFFER_BYTES_MAX / holding_count.max(active_count).next_power_of_two())
@@ -135,7 +248,7 @@ impl Merge {
     pub fn pause_changes(&mut self, budget: usize) -> Vec<(TopicPartition, bool)> {
         let mut pause_changes = Vec::new();
         for (tp, queue) in &mut self.queues {
-            let is_full = queue.bytes_len > if queue.paused { budget / 2 } else { budget };
+            let is_full = queue.bytes_len() > if queue.paused { budget / 2 } else { budget };
             if is_full != queue.paused {
                 queue.paused = is_full;
                 pause_changes.push((tp.clone(), is_full));
@@ -147,7 +260,7 @@ impl Merge {
     /// Returns the fetch size per partition. If most partitions are paused and memory allows, the
     /// others get more than `budget`, because every fetch costs a round trip.
     pub fn fetch_bytes(&self, budget: usize, active_count: usize) -> usize {
-        let buffered_bytes: usize = self.queues.values().map(|queue| queue.bytes_len).sum();
+        let buffered_bytes: usize = self.queues.values().map(|queue| queue.bytes_len()).sum();
         let fetched_count =
             active_count.saturating_sub(self.queues.values().filter(|queue| queue.paused).count());
         if buffered_bytes < BUFFER_WITH_OVERSHOOT_BYTES_MAX {
@@ -160,7 +273,7 @@ impl Merge {
     /// Drops the queue of `tp`. Returns whether it held a record.
     pub fn forget(&mut self, tp: &TopicPartition) -> bool {
         let removed = self.queues.remove(tp);
-        removed.is_some_and(|queue| queue.bytes_len > 0)
+        removed.is_some_and(|queue| queue.bytes_len() > 0)
     }
 }
 
@@ -190,6 +303,8 @@ pub struct Round<'a> {
     has_empty_open: bool,
     /// Whether the merge still waits for a partition that is behind and has an empty queue.
     has_empty_behind: bool,
+    /// Whether the next item of a queue is still in a fetch.
+    is_starved: bool,
     /// The number of first items that are older than `wait_max`.
     expired_count: usize,
 }
@@ -198,6 +313,8 @@ impl Round<'_> {
     fn push_head(&mut self, index: usize) {
         let Some((tp, queue)) = self.queues.get_mut(index) else { return };
         let Some((arrived, item)) = queue.items.front() else {
+            queue.is_starved = !queue.fetches.is_empty();
+            self.is_starved |= queue.is_starved;
             self.has_empty_open = self.has_empty_open || self.policy.open.contains(tp);
             if self.policy.behind.contains(tp) {
                 let empty_since = *queue.empty_since.get_or_insert(self.now);
@@ -222,7 +339,10 @@ impl<'a> Iterator for Round<'a> {
     type Item = (&'a TopicPartition, Item);
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.has_empty_behind || self.has_empty_open && self.expired_count == 0 {
+        if self.is_starved
+            || self.has_empty_behind
+            || self.has_empty_open && self.expired_count == 0
+        {
             return None;
         }
         let Reverse((_, index)) = self.heads.pop()?;
@@ -230,7 +350,7 @@ impl<'a> Iterator for Round<'a> {
         let tp = *tp;
         let (arrived, item) = queue.items.pop_front()?;
         if let Item::Record(record) = &item {
-            queue.bytes_len -= record.bytes_len();
+            queue.items_bytes -= record.bytes_len();
         }
         // Free the allocation, because there may be thousands of queues.
         if queue.items.is_empty() {
@@ -247,6 +367,12 @@ impl<'a> Iterator for Round<'a> {
 mod tests {
     use super::super::sample::tp;
     use super::*;
+
+    impl Merge {
+        fn push(&mut self, tp: &TopicPartition, item: Item) {
+            self.queues.entry(tp.clone()).or_default().push(self.waited, item);
+        }
+    }
 
     fn record(offset: i64, timestamp: i64) -> Item {
         Item::Record(OwnedRecord::sample(offset, timestamp, 0))

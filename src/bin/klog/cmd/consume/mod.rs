@@ -3,8 +3,8 @@
 //! `Consumer (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) →
 //! Committer (in a group)`
 //!
-//! `reader.rs` has the state of a run without `--share`. `poll.rs`, `tail.rs`, `last_per_key.rs`
-//! and `exec/member.rs` are the four loops that drive it, and `run.rs` chooses among them.
+//! `run.rs` starts the loop of a `Mode`: `poll.rs` for ranges and groups, `tail.rs`,
+//! `last_per_key.rs`, `exec/member.rs` or `share/`. All but the last write to a `Sink`.
 //! `processed.rs` decides at the end whether a group must move back because its reader failed.
 
 mod args;
@@ -19,7 +19,9 @@ mod follow;
 mod group;
 mod key_offsets;
 mod last_per_key;
+mod membership;
 mod merge;
+mod mode;
 mod options;
 mod owned_record;
 mod parallel;
@@ -28,7 +30,7 @@ mod plan;
 mod poll;
 mod printer;
 mod processed;
-mod reader;
+mod range_scan;
 mod replay;
 mod run;
 #[cfg(test)]
@@ -36,6 +38,7 @@ mod sample;
 mod search_progress;
 mod selection;
 mod share;
+mod sink;
 mod stdout;
 mod subscription;
 mod tail;

@@ -5,6 +5,7 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use klog::client::ClientError;
+use klog::internal::records::csv_output::CsvCells;
 use klog::internal::records::filter::RecordFilter;
 use klog::internal::records::jq::JqFilter;
 use klog::internal::records::jsonl::Embed;
@@ -35,24 +36,24 @@ pub struct Options {
     pub subscription: Subscription,
     pub regex: bool,
     pub partitions: Option<BTreeSet<i32>>,
-    pub group: Option<String>,
     pub range: OffsetRange,
+    /// The start of an offset range. The fetch starts earlier if the log has not reached that
+    /// offset yet.
+    pub first_offset: u64,
     /// The timestamps of the records to print.
     pub times: TimeFilter,
     /// `-e`: do not wait for records that are produced after the start.
     pub exit: bool,
     pub count: Option<u64>,
     pub layout: Layout,
+    pub csv_cells: CsvCells,
     pub rendering: Rendering,
     /// Whether JSON values are nested in the envelope of `-J` and `--jq`.
     pub embed: Embed,
     pub jq: Option<JqFilter>,
     pub grep: Vec<RecordFilter>,
     pub timeout: Option<Duration>,
-    /// Start with this many of the newest records across all partitions.
-    pub tail: Option<usize>,
     pub merges_by_time: bool,
-    pub last_per_key: bool,
     /// The group whose committed offsets are the start.
     pub backlog: Option<String>,
     /// Whether to print transaction markers.
@@ -118,21 +119,20 @@ impl Options {
             regex: args.regex,
             partitions: args.partitions.clone(),
             properties: properties(args),
-            group: args.group.clone(),
             range,
+            first_offset: first_offset(args, range),
             // A share group would accept the records that the filter drops.
             times: if args.share.is_some() { TimeFilter::default() } else { TimeFilter::of(range) },
             exit: exits(args),
             count: args.count,
             layout,
+            csv_cells: if args.exact_cells { CsvCells::Exact } else { CsvCells::Spreadsheet },
             rendering: rendering(),
             embed: if embeds_value { Embed::Value } else { Embed::Nothing },
             jq,
             grep,
             timeout: args.timeout,
-            tail: args.tail,
             merges_by_time: args.order == Some(Order::Time),
-            last_per_key: args.last_per_key,
             backlog: args.backlog.clone(),
             control: args.control,
             raw: args.raw,
@@ -145,6 +145,14 @@ impl Options {
     /// Returns whether `--grep` or `--jq` selects the records.
     pub fn is_search(&self) -> bool {
         !self.grep.is_empty() || self.jq.is_some()
+    }
+}
+
+/// A group may have its committed offsets before the range.
+fn first_offset(args: &ConsumeArgs, range: OffsetRange) -> u64 {
+    match (range.from, range.to, args.group.as_ref().or(args.share.as_ref())) {
+        (Some(OffsetExpr::At(offset)), Some(_), None) => offset,
+        _ => 0,
     }
 }
 
@@ -275,6 +283,9 @@ fn layout(args: &ConsumeArgs, json: bool) -> Result<Layout, Failure> {
     }
     if args.value == Some(ValueType::Json) && json.or(jq).is_none() {
         return Err(Failure::usage("--value json requires JSON output").hint("add -J"));
+    }
+    if args.exact_cells && csv.is_none() {
+        return Err(Failure::usage("--exact-cells requires CSV output").hint("add --output csv"));
     }
     if json.is_some() {
         return Ok(Layout::Json);

@@ -35,12 +35,6 @@ impl OwnedRecord {
         record: &ConsumerRecord<'_>,
         previous: Option<&OwnedRecord>,
     ) -> OwnedRecord {
-        let origin =
-            Origin { batch: BatchMetadata::of(record), log_offsets: LogOffsets::of(fetched) };
-        let origin = match previous {
-            Some(previous) if *previous.origin == origin => Arc::clone(&previous.origin),
-            Some(_) | None => Arc::new(origin),
-        };
         let fields = || {
             [record.key, record.value]
                 .into_iter()
@@ -56,12 +50,27 @@ impl OwnedRecord {
             packed.extend_from_slice(field.unwrap_or_default());
         }
 
-        OwnedRecord {
-            offset: record.offset,
-            timestamp: record.timestamp.map_or(-1, |time| time.0),
-            origin,
-            fields: packed.into(),
-        }
+        OwnedRecord { fields: packed.into(), ..OwnedRecord::placeholder(fetched, record, previous) }
+    }
+
+    /// Like [`OwnedRecord::copy`], but leaves out the key, the value and the headers.
+    pub fn placeholder(
+        fetched: &Fetched,
+        record: &ConsumerRecord<'_>,
+        previous: Option<&OwnedRecord>,
+    ) -> OwnedRecord {
+        let origin =
+            Origin { batch: BatchMetadata::of(record), log_offsets: LogOffsets::of(fetched) };
+        let origin = match previous {
+            Some(previous) if *previous.origin == origin => Arc::clone(&previous.origin),
+            Some(_) | None => Arc::new(origin),
+        };
+        let timestamp = record.timestamp.map_or(-1, |time| time.0);
+        OwnedRecord { offset: record.offset, timestamp, origin, fields: Box::default() }
+    }
+
+    pub fn is_placeholder(&self) -> bool {
+        self.fields.is_empty()
     }
 
     /// Returns a record whose contents take `bytes_len` bytes.

@@ -2,13 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch};
+use klog::client::{ClientError, Consumer, ConsumerRecord, Fetched, FetchedBatch};
 use klog::internal::client::StoredBatch;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::types::Offset;
 
 use super::printer::Printer;
-use super::reader::{Reader, StopReason};
+use super::sink::{Sink, StopReason};
 use crate::error::Failure;
 use crate::process::parallel::{in_order, threads_count};
 
@@ -33,13 +33,12 @@ pub(super) type Flow = ControlFlow<anyhow::Result<StopReason>>;
 /// A fetch and its limits.
 #[derive(Clone, Copy)]
 pub(super) struct Printing<'f> {
+    pub consumer: &'f Consumer,
     pub fetched: &'f Fetched,
     /// The partition's index in stdout.
     pub index: usize,
     /// The end of the partition's range.
     pub end: Option<Offset>,
-    /// The value of `-c`.
-    pub count: Option<u64>,
 }
 
 /// The output for the first records of a piece.
@@ -52,11 +51,12 @@ struct Formatted<'p, 'r> {
     error: Option<Failure>,
 }
 
-impl Reader<'_> {
+impl Sink<'_> {
     /// Prints the records of a fetch.
     pub(super) fn print_batches(&mut self, printing: Printing<'_>) -> Flow {
         // With a small `-c`, most of the work would be wasted.
-        let needs_few = printing
+        let needs_few = self
+            .options
             .count
             .is_some_and(|count| count.saturating_sub(self.printer.printed) < GROUP_RECORDS as u64);
         let threads_count = if needs_few || printing.fetched.bytes_len() < FETCH_BYTES_MIN {
@@ -65,6 +65,7 @@ impl Reader<'_> {
             threads_count()
         };
         let formats_in_parallel = threads_count > 1 && self.printer.can_format_in_parallel();
+        let times = self.batch_filter();
         let mut group = Vec::new();
         let mut group_bytes = 0;
         let mut take = |batch| match batch {
@@ -86,7 +87,10 @@ impl Reader<'_> {
             }
         };
 
-        let batches = || printing.fetched.stored_batches();
+        let batches = || {
+            let stored = printing.fetched.stored_batches();
+            stored.filter(move |batch| !batch.as_ref().is_ok_and(|batch| !times.may_contain(batch)))
+        };
         let decompresses_in_parallel = threads_count > 1
             && batches()
                 .next()
@@ -102,8 +106,8 @@ impl Reader<'_> {
                 &mut take,
             )?;
         } else {
-            for batch in printing.fetched.batches() {
-                take(batch)?;
+            for batch in batches() {
+                take(batch.and_then(StoredBatch::decompress))?;
             }
         }
         self.print_group(printing, &group)
@@ -124,10 +128,10 @@ impl Reader<'_> {
     #[inline(always)]
     fn after_record(&mut self, printing: Printing<'_>, record: &ConsumerRecord<'_>) -> Flow {
         let stop = self.finish_record(
+            printing.consumer,
             printing.fetched.tp(),
             printing.index,
             record.offset.next(),
-            printing.count,
         );
         stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
     }

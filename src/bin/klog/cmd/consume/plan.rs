@@ -19,10 +19,10 @@ use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 use super::backlog::Backlog;
+use super::mode::Mode;
 use super::options::Options;
 use super::selection::{partitions, start_offset};
 use super::transactions::{self, HeldBack};
-use crate::output::Output;
 use crate::session::Session;
 
 /// The start and end of each partition, and the progress towards the ends.
@@ -67,32 +67,33 @@ impl Plan {
     pub fn new(
         session: &Session,
         options: &Options,
+        mode: &Mode,
         topics: &[TopicName],
         backlog: Option<&Backlog>,
-        out: Output,
     ) -> anyhow::Result<Plan> {
-        let plan = Plan::resolve(session, options, topics, backlog, out)?;
-        if plan.held_back.is_empty() || reads_to_log_end(options) || options.count == Some(0) {
+        let plan = Plan::resolve(session, options, mode, topics, backlog)?;
+        if plan.held_back.is_empty() || reads_to_log_end(options, mode) || options.count == Some(0)
+        {
             return Ok(plan);
         }
         transactions::wait(session, plan.held_back, options.timeout)?;
         // Any transaction that is open now began after the start.
-        let plan = Plan::resolve(session, options, topics, backlog, out)?;
+        let plan = Plan::resolve(session, options, mode, topics, backlog)?;
         Ok(Plan { held_back: HeldBack::new(), ..plan })
     }
 
     fn resolve(
         session: &Session,
         options: &Options,
+        mode: &Mode,
         topics: &[TopicName],
         backlog: Option<&Backlog>,
-        out: Output,
     ) -> anyhow::Result<Plan> {
         let tps = partitions(session, options, topics)?;
-        let in_group = options.group.is_some();
+        let in_group = mode.group().is_some();
         let config = &session.client.config().consumer;
         let from = start_offset(options.range, config.offset_reset, in_group);
-        let to = options.range.to;
+        let to = end_of_range(options, mode);
 
         let needs_watermarks = to.is_some()
             || matches!(
@@ -111,7 +112,7 @@ impl Plan {
                 log_ends = session.watermarks(&tps)?;
                 let responding: Vec<_> = log_ends.partitions().cloned().collect();
                 fetched = session.watermarks_at(&responding, config.isolation)?;
-                if reads_to_log_end(options) {
+                if reads_to_log_end(options, mode) {
                     held_back = transactions::held_back(&fetched, log_ends.end_offsets());
                 }
                 if held_back.is_empty() {
@@ -143,7 +144,7 @@ impl Plan {
 
         // With an end and no partitions, there is nothing to consume, so do not wait for an
         // assignment.
-        let has_assignment = !in_group || (tps.is_empty() && options.range.to.is_some());
+        let has_assignment = !in_group || (tps.is_empty() && to.is_some());
         let mut plan = Plan {
             has_assignment,
             in_group,
@@ -159,8 +160,8 @@ impl Plan {
                 plan.from.remove(&tp);
                 plan.errors.push(error);
             }
-            if let Some(to) = options.range.to {
-                plan.resolve_ends(session, options, from..to, &ends, backlog, out)?;
+            if let Some(to) = to {
+                plan.resolve_ends(session, options, from..to, &ends, backlog)?;
                 if !plan.awaits_ends && ends.holds_back(&log_ends) {
                     plan.held_back = plan.find_held_back(session, to, &ends, &log_ends)?;
                 }
@@ -236,10 +237,9 @@ impl Plan {
         Range { start: from, end: to }: Range<OffsetExpr>,
         ends: &Watermarks,
         backlog: Option<&Backlog>,
-        out: Output,
     ) -> anyhow::Result<()> {
         let mut end_offsets: BTreeMap<TopicPartition, Offset> = match to {
-            OffsetExpr::Time(ms) => self.time_ends(session, ms, ends, out)?,
+            OffsetExpr::Time(ms) => Plan::group_time_ends(session, ms, ends)?,
             _ => session.resolve_offsets(to, ends)?.into_iter().collect_map(),
         };
         if let OffsetExpr::At(_) = to
@@ -279,27 +279,21 @@ impl Plan {
 
     /// Finds the ends of a time range. A group stops at the first newer record, because it would
     /// commit that record without printing it.
-    fn time_ends(
-        &self,
+    fn group_time_ends(
         session: &Session,
         end_ms: i64,
         ends: &Watermarks,
-        out: Output,
     ) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+        let out = session.out;
         let found = session.block_on(time_range::find_ends(&session.client, end_ms, ends, &out))?;
-        for (tp, range) in
-            found.iter().filter(|(_, range)| self.in_group && range.first_newer < range.end)
-        {
+        for (tp, range) in found.iter().filter(|(_, range)| range.first_newer < range.end) {
             out.warn(format!(
                 "{tp}: the group stops at offset {}, the first record after the range, although \
                  older records follow it; omit -g to print those too",
                 range.first_newer
             ));
         }
-        Ok(found
-            .into_iter()
-            .map(|(tp, range)| (tp, if self.in_group { range.first_newer } else { range.end }))
-            .collect_map())
+        Ok(found.into_iter().map(|(tp, range)| (tp, range.first_newer)).collect_map())
     }
 
     /// Returns the assignment for a consumer without a group.
@@ -480,9 +474,17 @@ pub fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
     end.map_or(next, |end| end.max(fetched.from_offset()).min(next))
 }
 
+/// Returns where reading ends. A late record of a time range can be anywhere up to the log end.
+fn end_of_range(options: &Options, mode: &Mode) -> Option<OffsetExpr> {
+    match options.range.to {
+        Some(OffsetExpr::Time(_)) if mode.group().is_none() => Some(OffsetExpr::End),
+        to => to,
+    }
+}
+
 /// Returns whether the run prints records as they arrive, up to the end of the log.
-fn reads_to_log_end(options: &Options) -> bool {
-    options.range.to == Some(OffsetExpr::End) && !options.last_per_key
+fn reads_to_log_end(options: &Options, mode: &Mode) -> bool {
+    end_of_range(options, mode) == Some(OffsetExpr::End) && !matches!(mode, Mode::LastPerKey)
 }
 
 /// Returns whether `expr` is independent of the end that the consumer sees. Such an offset may lie

@@ -8,7 +8,6 @@ use klog::internal::records::csv_output::CsvWriter;
 use klog::internal::records::internal::DecodedRecord;
 use klog::internal::records::jq::JqFilter;
 use klog::internal::records::jsonl::{self, Embed};
-use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::records::terminal::Rendering;
 use klog::internal::tools::read::time_range::TimeFilter;
@@ -26,9 +25,7 @@ pub struct Printer<'a> {
     /// Whether records are neither filtered nor decoded.
     is_direct: bool,
     decoder: Option<Box<RecordDecoder<'a>>>,
-    csv: CsvWriter,
-    /// The start of an offset range. The fetch starts earlier if the log has not reached that
-    /// offset yet.
+    pub csv: CsvWriter,
     first_offset: u64,
     times: TimeFilter,
     /// The partitions that resume from a committed offset, to which the start of the range does not
@@ -44,10 +41,6 @@ pub struct Printer<'a> {
 
 impl<'a> Printer<'a> {
     pub fn new(options: &'a Options, with_header: bool) -> Printer<'a> {
-        let first_offset = match (options.range.from, options.range.to, &options.group) {
-            (Some(OffsetExpr::At(first_offset)), Some(_), None) => first_offset,
-            _ => 0,
-        };
         let may_skip = options.on_error == OnError::Skip && options.decoding.is_some();
         let has_filter = options.is_search() || may_skip;
         let decoder =
@@ -58,8 +51,8 @@ impl<'a> Printer<'a> {
             has_filter,
             is_direct,
             decoder,
-            csv: CsvWriter::new(with_header),
-            first_offset,
+            csv: CsvWriter::new(with_header, options.csv_cells, options.rendering),
+            first_offset: options.first_offset,
             times: options.times,
             resumed: BTreeSet::new(),
             printed: 0,

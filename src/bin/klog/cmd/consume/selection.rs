@@ -14,7 +14,11 @@ use crate::error::Failure;
 use crate::session::Session;
 
 /// Returns the topics to consume. Patterns select from the topics that exist now.
-pub fn topics(session: &Session, options: &Options) -> anyhow::Result<Vec<TopicName>> {
+pub fn topics(
+    session: &Session,
+    options: &Options,
+    in_group: bool,
+) -> anyhow::Result<Vec<TopicName>> {
     let patterns = match &options.subscription {
         Subscription::Named(names) => {
             session.block_on(try_concurrently(
@@ -27,7 +31,7 @@ pub fn topics(session: &Session, options: &Options) -> anyhow::Result<Vec<TopicN
     let cluster = session.block_on(session.client.metadata(Topics::All))?;
     let found: Vec<TopicName> =
         options.subscription.select(&cluster).into_iter().map(|topic| topic.name.clone()).collect();
-    if found.is_empty() && options.group.is_none() {
+    if found.is_empty() && !in_group {
         let failure = Failure::failed(
             "unknown_topic",
             format!("no topic matches '{}'", options.topics.join("', '")),

@@ -1,67 +1,51 @@
-//! The state of a run without `--share`, and the operations that all of its loops need.
+//! The output of a run without `--share`: formats records, writes them to stdout, and ends the run.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::ops::ControlFlow;
 use std::time::Instant;
 
-use klog::client::{ClientError, Consumer, ErrorCode};
-use klog::types::{Offset, TopicId, TopicName, TopicPartition};
+use klog::client::{ClientError, Consumer, Fetched};
+use klog::internal::records::record::{HeaderView, RecordView};
+use klog::internal::tools::read::time_range::TimeFilter;
+use klog::types::{Offset, TopicPartition};
 
-use super::committer::Committer;
-use super::merge::Merge;
-use super::plan::Plan;
+use super::membership::Membership;
+use super::mode::Mode;
+use super::options::{Layout, Options};
+use super::owned_record::OwnedRecord;
 use super::printer::Printer;
+use super::processed::RunEnd;
+use super::replay::{NOT_MOVED_BACK, READER_FAILED};
 use super::search_progress::SearchProgress;
-use super::stdout::{FlushProgress, FlushUntil, TrackedStdout};
+use super::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
 use super::timeouts::POLL_TIMEOUT;
-use super::watch::{PartitionWatcher, StallDetector};
-use crate::error::{self, Failure};
+use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::count_of;
 use crate::process::signals::Shutdown;
+use crate::session::Session;
 
-/// The state of a run without `--share`.
-pub struct Reader<'a> {
+/// Where a mode sends its records. A slow reader can block it, so it also commits and watches for
+/// signals.
+pub struct Sink<'a> {
+    pub options: &'a Options,
     pub printer: Printer<'a>,
     /// A printer for each thread that formats records. They are kept for the schemas that they have
     /// fetched.
     pub formatters: Vec<Printer<'a>>,
     pub stdout: TrackedStdout,
-    pub shutdown: Shutdown,
-    pub consumer: Consumer,
-    /// Set with `--order time`.
-    pub merge: Option<Merge>,
-    pub in_group: bool,
-    /// The partitions that the group assigned. The consumer lists revoked partitions until the next
-    /// poll, even if another member already has them.
-    pub owned: BTreeSet<TopicPartition>,
-    /// The end offset of each partition at its first fetch.
-    pub first_ends: BTreeMap<TopicPartition, Offset>,
-    /// The group's name, until klog has printed the notice that committed offsets override `-o`.
-    pub resume_notice: Option<String>,
-    pub committer: Committer,
-    /// The last id of each topic that was reported as recreated.
-    pub reported_topic_ids: BTreeMap<TopicName, Option<TopicId>>,
-    /// Set in follow mode without a group.
-    pub watcher: Option<PartitionWatcher>,
-    pub stalls: StallDetector,
     pub search: SearchProgress,
-    /// With `--exec`, the number of records that are finished. The printer runs ahead of that.
-    pub finished_count: Option<u64>,
-    pub failed: bool,
+    /// Set with `-g`.
+    pub membership: Option<Membership>,
+    pub shutdown: Shutdown,
     pub out: Output,
+    /// Whether a part of the result is missing. The errors are already printed.
+    is_incomplete: bool,
 }
 
 /// A signal ended the run.
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 pub struct Interrupted;
-
-pub enum Outcome {
-    Done,
-    /// Some partitions failed, and their errors are already printed.
-    PartlyFailed,
-}
 
 /// Why the remaining records of a fetch are not printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,42 +56,128 @@ pub enum StopReason {
     Revoked,
 }
 
-impl Reader<'_> {
+impl<'a> Sink<'a> {
+    /// Opens stdout and installs the signal handlers. `total` is the number of offsets to read.
+    pub fn open(
+        session: &Session,
+        options: &'a Options,
+        mode: &Mode,
+        total: Option<u64>,
+        is_incomplete: bool,
+    ) -> anyhow::Result<Sink<'a>> {
+        let out = session.out;
+        let prints = mode.exec().is_none();
+        let mut sink = Sink {
+            options,
+            printer: Printer::new(options, out.headers && prints),
+            formatters: Vec::new(),
+            stdout: TrackedStdout::open(mode.group().is_some())?,
+            search: SearchProgress::new(total, out),
+            membership: Membership::new(session, options, mode),
+            shutdown: Shutdown::install(out)?,
+            out,
+            is_incomplete,
+        };
+        if !prints || !sink.is_search() {
+            sink.search.clear();
+        }
+        if sink.membership.is_none() {
+            sink.printer.csv.hold_rows();
+        } else if prints && !sink.stdout.is_measurable() {
+            out.warn(format!("the last 1 MiB of output will not be committed: {UNMEASURABLE}"));
+        }
+        Ok(sink)
+    }
+
+    /// Returns whether the run may read for long without printing, as for late records.
+    pub fn is_search(&self) -> bool {
+        self.options.is_search() || self.batch_filter().has_ended(i64::MAX)
+    }
+
+    /// Returns the timestamps outside which no record is printed. The start of a range does not
+    /// apply to a group that resumes.
+    pub fn batch_filter(&self) -> TimeFilter {
+        if self.membership.is_some() { TimeFilter::default() } else { self.options.times }
+    }
+
     /// Completes a record in the buffer and flushes if that is due. Returns the reason to stop
     /// after it, if any.
     #[inline(always)] // a call costs 10 % more CPU for plain output
     pub fn finish_record(
         &mut self,
+        consumer: &Consumer,
         tp: &TopicPartition,
         index: usize,
         next: Offset,
-        count: Option<u64>,
     ) -> anyhow::Result<Option<StopReason>> {
         if let Some(failure) = self.printer.error.take() {
             return Err(failure.into());
         }
+        if self.printer.csv.is_full() {
+            self.release_rows();
+        }
         let is_due = self.stdout.end_record(index, next);
-        if count.is_some_and(|count| self.printer.printed >= count) {
+        if self.options.count.is_some_and(|count| self.printer.printed >= count) {
             return Ok(Some(StopReason::CountReached));
         }
         if is_due {
-            self.flush_stdout(FlushUntil::Written)?;
+            self.flush(consumer, FlushUntil::Written)?;
         }
-        Ok((is_due && self.consumer.is_revocation_pending(tp)).then_some(StopReason::Revoked))
+        Ok((is_due && consumer.is_revocation_pending(tp)).then_some(StopReason::Revoked))
+    }
+
+    /// Prints a record that was buffered, and completes it like [`Sink::finish_record`].
+    pub fn print_owned(
+        &mut self,
+        consumer: &Consumer,
+        tp: &TopicPartition,
+        index: usize,
+        record: &OwnedRecord,
+    ) -> anyhow::Result<Option<StopReason>> {
+        record.with_view(tp, |view| self.printer.print_view(self.stdout.buffer(), view));
+        self.finish_record(consumer, tp, index, record.offset.next())
+    }
+
+    /// Writes the CSV rows that were held back to find the columns.
+    pub fn release_rows(&mut self) {
+        self.printer.csv.release(self.stdout.buffer());
+    }
+
+    /// Finds a group's CSV columns in a fetch, before the first row is printed. A group cannot hold
+    /// back rows instead, because its commits follow the output of each record.
+    pub fn sample_columns(&mut self, fetched: &Fetched) {
+        let has_named_columns =
+            matches!(self.options.layout, Layout::Csv) && self.options.jq.is_some();
+        if self.membership.is_none() || !has_named_columns || self.printer.printed > 0 {
+            return;
+        }
+        self.formatters.resize_with(1, || self.printer.for_another_thread());
+        let sampler = &mut self.formatters[0];
+        sampler.csv.hold_rows();
+        // Printing reports any error.
+        let _ = fetched.for_each(|record| {
+            if self.printer.is_in_range(fetched, record) {
+                let headers = HeaderView::all(record);
+                sampler
+                    .print_uncounted(&mut Vec::new(), &RecordView::of(fetched, record, &headers));
+            }
+            if sampler.csv.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        self.printer.csv.take_columns(&mut sampler.csv);
     }
 
     /// Flushes stdout, and keeps committing while a slow reader catches up. A signal ends the wait
     /// with [`Interrupted`].
-    pub fn flush_stdout(&mut self, until: FlushUntil) -> anyhow::Result<()> {
+    pub fn flush(&mut self, consumer: &Consumer, until: FlushUntil) -> anyhow::Result<()> {
         let started = Instant::now();
         let bytes_len = self.stdout.buffered_len();
         self.search.make_way_for(self.stdout.buffer());
         loop {
             let progress = self.stdout.flush(until, POLL_TIMEOUT)?;
             if progress != FlushProgress::Stalled {
-                self.consumer.keep_alive();
+                consumer.keep_alive();
             }
-            self.commit_if_due()?;
+            self.commit_if_due(consumer)?;
             if self.shutdown.is_requested() {
                 return Err(Interrupted.into());
             }
@@ -118,114 +188,105 @@ impl Reader<'_> {
         }
     }
 
+    pub fn commit_if_due(&mut self, consumer: &Consumer) -> anyhow::Result<()> {
+        let Some(membership) = &mut self.membership else { return Ok(()) };
+        membership.commit_if_due(consumer, &mut self.stdout)
+    }
+
     /// Returns the number of records that were printed, or that `--exec` has finished.
     pub fn records_count(&self) -> u64 {
-        self.finished_count.unwrap_or(self.printer.printed)
+        let finished = self.membership.as_ref().and_then(|membership| membership.finished_count);
+        finished.unwrap_or(self.printer.printed)
     }
 
-    /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
-    /// stdout or finished by `--exec`. Fails if stdout is a file that cannot be synced.
-    pub fn positions(&mut self) -> io::Result<BTreeMap<TopicPartition, Offset>> {
-        for tp in &self.owned {
-            if let Some(at) = self.consumer.position(tp) {
-                self.stdout.set_start(tp, at);
-            }
-        }
-        let positions = self.stdout.positions();
-        if self.committer.is_enabled() {
-            self.stdout.sync()?;
-        }
-        Ok(positions)
+    /// Prints why a part of the result is missing. The run continues, and exits with 1.
+    pub fn report_incomplete(&mut self, consumer: &Consumer, failure: &Failure) {
+        self.is_incomplete = true;
+        // Print the earlier records before the error. If this write fails, the next one reports it.
+        let _ = self.flush(consumer, FlushUntil::Written);
+        self.out.error(failure);
     }
 
-    pub fn commit_if_due(&mut self) -> anyhow::Result<()> {
-        if !self.committer.is_due() {
-            return Ok(());
-        }
-        let positions = self.positions()?;
-        Ok(self.committer.commit_in_background(&self.consumer, positions)?)
-    }
-
-    /// Drops all state about the position in `tp`.
-    pub fn forget(&mut self, tp: &TopicPartition, plan: &mut Plan) {
-        self.first_ends.remove(tp);
-        self.stdout.forget(tp);
-        self.committer.forget(tp);
-        if let Some(merge) = &mut self.merge {
-            let had_records = merge.forget(tp);
-            if had_records {
-                plan.reopen(tp);
-            }
-        }
-    }
-
-    /// Reports that these partitions start again, and discards the offsets of their old topic.
-    pub fn report_recreated<'a>(&mut self, partitions: impl Iterator<Item = &'a TopicPartition>) {
-        for tp in partitions {
-            self.stdout.rewind(tp, Offset::ZERO);
-            let id = self.consumer.topic_id(tp);
-            let reported = self.reported_topic_ids.insert(tp.topic.clone(), id);
-            if reported != Some(id) {
-                self.out.info(format!(
-                    "topic '{}' was deleted and recreated; reading it from the beginning",
-                    tp.topic
-                ));
-            }
-        }
-    }
-
-    /// Reports that one partition cannot be consumed, and continues with the others.
-    ///
-    /// These errors end the whole run instead:
-    /// - No broker is reachable.
-    /// - The group has no offset and `auto.offset.reset` is `none`.
-    /// - A group member in follow mode is denied access. It would keep the partition from
-    ///   authorized members indefinitely.
-    pub fn fail(
-        &mut self,
-        tp: &TopicPartition,
-        error: ClientError,
-        plan: &mut Plan,
-    ) -> Result<(), ClientError> {
-        let is_denied = matches!(error, ClientError::Login { .. })
-            || error.code() == Some(ErrorCode::TopicAuthorizationFailed);
-        let blocks_group = self.in_group && !plan.has_end() && is_denied;
-        if blocks_group
-            || matches!(error, ClientError::NoBroker { .. } | ClientError::NoOffset { .. })
-        {
+    /// Reports that one partition cannot be consumed. Returns the error instead if no broker is
+    /// reachable, or if the group has no offset and `auto.offset.reset` is `none`.
+    pub fn fail(&mut self, consumer: &Consumer, error: ClientError) -> Result<(), ClientError> {
+        if matches!(error, ClientError::NoBroker { .. } | ClientError::NoOffset { .. }) {
             return Err(error);
         }
-        self.failed = true;
-        let is_deleted = matches!(
-            error,
-            ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }
-        );
-        if is_deleted && let Some(watcher) = &mut self.watcher {
-            watcher.mark_deleted(tp);
-        }
-        // Print the earlier records before the error. If this write fails, the next one reports it.
-        let _ = self.flush_stdout(FlushUntil::Written);
-        report_partition_error(&error, self.out);
-        plan.remove(tp);
+        self.report_incomplete(consumer, &error::from_client(&error, error.to_string()));
         Ok(())
     }
 
-    /// Returns the result after a signal. A bounded run fails, so that partial output is not
-    /// mistaken for complete.
-    pub fn interrupted(&self, is_bounded: bool) -> anyhow::Result<Outcome> {
-        let records = count_of(self.records_count(), "record");
-        if is_bounded {
-            Err(Failure::interrupted(format!("interrupted before the end, after {records}")).into())
-        } else {
-            Ok(self.outcome())
+    /// Flushes stdout, commits what was processed and leaves the group, whatever the result.
+    pub async fn close(
+        mut self,
+        consumer: Consumer,
+        result: anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let is_bounded = self.options.range.to.is_some() || self.options.count.is_some();
+        let records_count = self.records_count();
+        let records = count_of(records_count, "record");
+        // Race: Ctrl-C also ends the reader of a pipeline, so a write may fail before the signal is
+        // checked. That is not a success.
+        let is_interrupted = result.as_ref().is_err_and(|error| {
+            error.is::<Interrupted>()
+                || error::is_broken_pipe(error) && self.shutdown.is_requested()
+        });
+        let result = match (is_interrupted, is_bounded) {
+            // Partial output must not be mistaken for complete.
+            (true, true) => {
+                Err(Failure::interrupted(format!("interrupted before the end, after {records}"))
+                    .into())
+            }
+            (true, false) => Ok(()),
+            (false, _) => result,
+        };
+
+        self.search.clear();
+        self.release_rows();
+        let drained = match self.flush(&consumer, FlushUntil::Read) {
+            Err(error) if error.is::<Interrupted>() => Ok(()),
+            drained => drained,
+        };
+        let closed = self.stdout.close().map_err(anyhow::Error::from);
+        let has_failed = result.is_err();
+        let result = result.and(drained).and(closed);
+        let end = RunEnd::new(is_bounded, result.is_ok());
+        let committed = match &mut self.membership {
+            Some(membership) => {
+                let stdout = &mut self.stdout;
+                membership.finish(&consumer, stdout, &self.shutdown, end, records_count).await
+            }
+            None => Ok(()),
+        };
+        self.out.debug(records);
+        let left = consumer.close().await;
+
+        // After an earlier failure, a second message about the coordinator adds nothing.
+        if let Err(error) = left
+            && !has_failed
+            && committed.is_ok()
+        {
+            self.out.warn(format!(
+                "cannot leave the group, which may wait for this member until session.timeout.ms \
+                 expires: {error}"
+            ));
+        }
+
+        match result {
+            Err(error) if !error::is_broken_pipe(&error) => {
+                // The user must still learn where the group is.
+                if let Err(second) = committed
+                    && let Some(failure) = second.downcast_ref::<Failure>()
+                    && [READER_FAILED, NOT_MOVED_BACK].contains(&failure.code)
+                {
+                    self.out.error(failure);
+                }
+                Err(error)
+            }
+            // A broken pipe is not a failure, but it must not hide one.
+            _ if self.is_incomplete => committed.and(Err(SilentExit(FAILED).into())),
+            result => committed.and(result),
         }
     }
-
-    pub fn outcome(&self) -> Outcome {
-        if self.failed { Outcome::PartlyFailed } else { Outcome::Done }
-    }
-}
-
-pub fn report_partition_error(error: &ClientError, out: Output) {
-    out.error(&error::from_client(error, error.to_string()));
 }

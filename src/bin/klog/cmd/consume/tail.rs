@@ -1,13 +1,15 @@
 //! `--tail N`: reads the windows of the backward search, and prints the N newest records.
+//!
+//! The search sees many more than N records. A large one therefore keeps only their offsets and
+//! timestamps, and fetches the selected records again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use klog::client::{Cluster, Fetched, Isolation};
+use klog::client::{Cluster, Consumer, Fetched, Isolation};
 use klog::internal::tools::offsets::Watermarks;
-use klog::internal::tools::read::backward_search::Tail;
+use klog::internal::tools::read::backward_search::{ByTime, Tail};
 use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
 use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicName, TopicPartition};
@@ -15,17 +17,28 @@ use klog::types::{Offset, TopicName, TopicPartition};
 use super::options::Options;
 use super::owned_record::OwnedRecord;
 use super::plan::Plan;
-use super::reader::{Interrupted, Reader};
+use super::range_scan::next_event;
 use super::selection::partitions;
+use super::sink::Sink;
 use super::stdout::FlushUntil;
 use super::transactions;
-use crate::error::Failure;
+use crate::output::report::count_of;
 use crate::session::Session;
+
+/// The search copies this many bytes of records, and keeps placeholders for the others.
+const COPIED_BYTES_MAX: usize = 4 << 20;
+/// The size of a fetch, which the partitions share. The default prefetches ten times as much.
+const FETCH_BYTES: usize = 4 << 20;
+/// Below this size for one partition, the overhead of each fetch dominates.
+const PARTITION_FETCH_BYTES_MIN: usize = 32 << 10;
+/// The newest records are unknown until every window is complete.
+const TIMED_OUT: &str = "timed out fetching the last records";
 
 /// A backward search and the metadata that its offsets belong to.
 pub struct TailSearch {
     search: Tail<OwnedRecord>,
     metadata: Arc<Cluster>,
+    copied_bytes: usize,
 }
 
 impl TailSearch {
@@ -54,97 +67,85 @@ impl TailSearch {
             Some((tp.clone(), log_start..end))
         };
         let search = Tail::new(count, tps.iter().filter_map(log).collect_map());
-        Ok(TailSearch { search, metadata: session.client.cluster() })
+        Ok(TailSearch { search, metadata: session.client.cluster(), copied_bytes: 0 })
     }
-}
 
-impl Reader<'_> {
     /// Prints the newest records. Returns the plan for follow mode, or `None` if the run is
     /// complete.
-    pub async fn tail(
-        &mut self,
-        TailSearch { mut search, metadata }: TailSearch,
-        options: &Options,
+    pub async fn run(
+        mut self,
+        sink: &mut Sink<'_>,
+        consumer: &mut Consumer,
     ) -> anyhow::Result<Option<Plan>> {
         loop {
-            let ranges = search.next_ranges();
+            let ranges = self.search.next_ranges();
             if ranges.is_empty() {
                 break;
             }
-            self.read_windows(&mut search, ranges, options).await?;
+            self.read_windows(sink, consumer, ranges).await?;
         }
-        self.consumer.unassign(&self.consumer.assignment());
+        let after = Plan::following(&self.search.ends(), self.metadata);
+        let mut newest = self.search.finish();
+        fill_placeholders(sink, consumer, &mut newest).await?;
+        consumer.unassign(&consumer.assignment());
+        consumer.disable_merge_mode();
 
-        let after = Plan::following(&search.ends(), metadata);
-        for (tp, record) in search.finish() {
-            record.with_view(&tp, |view| self.printer.print_view(self.stdout.buffer(), view));
-            let index = self.stdout.index(&tp);
-            let stop = self.finish_record(&tp, index, record.offset.next(), options.count)?;
+        let mut missing_count = 0;
+        for (tp, record) in newest {
+            if record.is_placeholder() {
+                missing_count += 1;
+                continue;
+            }
+            let index = sink.stdout.index(&tp);
+            let stop = sink.print_owned(consumer, &tp, index, &record)?;
             if stop.is_some() {
                 return Ok(None);
             }
         }
-        self.flush_stdout(FlushUntil::Written)?;
-        Ok(if options.exit { None } else { Some(after) })
+        sink.flush(consumer, FlushUntil::Written)?;
+        if missing_count > 0 {
+            let missing = count_of(missing_count, "record");
+            sink.out.warn(format!("the result lacks {missing} that vanished during the search"));
+        }
+        Ok(if sink.options.exit { None } else { Some(after) })
     }
 
     /// Reads one window of each partition in `ranges`.
     async fn read_windows(
         &mut self,
-        search: &mut Tail<OwnedRecord>,
+        sink: &mut Sink<'_>,
+        consumer: &mut Consumer,
         ranges: Ranges,
-        options: &Options,
     ) -> anyhow::Result<()> {
         let mut requested: BTreeSet<_> = ranges.keys().cloned().collect();
-        let mut reader = RangeReader::start(&mut self.consumer, ranges).await?;
-        // Only waiting counts towards `--timeout`, and not the time that filters take.
-        let mut idle_for = Duration::ZERO;
-        while !reader.is_done() {
-            let poll_started = Instant::now();
-            let event = tokio::select! {
-                event = reader.next(&mut self.consumer, &self.out) => event?,
-                () = self.shutdown.wait() => return Err(Interrupted.into()),
-            };
-            let Some(event) = event else {
-                idle_for += poll_started.elapsed();
-                if !reader.is_done() && options.timeout.is_some_and(|timeout| idle_for >= timeout) {
-                    // The newest records are unknown until every window is complete.
-                    return Err(Failure::failed(
-                        "timeout",
-                        "timed out fetching the last records (--timeout)",
-                    )
-                    .into());
-                }
-                continue;
-            };
-            idle_for = Duration::ZERO;
-
+        let mut reader = start_reader(consumer, ranges).await?;
+        while let Some(event) = next_event(&mut reader, consumer, sink, TIMED_OUT).await? {
             let (tp, log_end) = match event {
                 RangeEvent::Records { fetched, end } => {
                     match fetched.rewound().and(fetched.end()) {
                         Some(log_end) => (fetched.tp().clone(), log_end),
                         None => {
-                            self.collect_records(search, &fetched, end)?;
+                            self.collect_records(sink, &fetched, end)?;
                             continue;
                         }
                     }
                 }
                 RangeEvent::Truncated { tp, end } => (tp, end),
                 RangeEvent::Failed { tp, error, was_finished } => {
-                    search.stop(&tp, was_finished);
-                    self.fail(&tp, error, &mut Plan::default())?;
+                    self.search.stop(&tp, was_finished);
+                    sink.fail(consumer, error)?;
                     continue;
                 }
             };
 
             // The log was truncated, so the partition starts again from its new end.
-            reader.finish(&mut self.consumer, &tp);
+            reader.finish(consumer, &tp);
             requested.remove(&tp);
-            search.restart(&tp, log_end);
+            self.search.restart(&tp, log_end);
         }
 
         for tp in &requested {
-            search.finish_window(tp);
+            self.search.finish_window(tp);
         }
         Ok(())
     }
@@ -152,23 +153,91 @@ impl Reader<'_> {
     /// Adds the matching records before `end` to their partition's current window.
     fn collect_records(
         &mut self,
-        search: &mut Tail<OwnedRecord>,
+        sink: &mut Sink<'_>,
         fetched: &Fetched,
         end: Offset,
     ) -> anyhow::Result<()> {
-        let Some(mut window) = search.window(fetched.tp()) else { return Ok(()) };
+        let Some(mut window) = self.search.window(fetched.tp()) else { return Ok(()) };
         let _ = fetched.for_each(|record| {
             if record.offset >= end {
                 return ControlFlow::Break(());
             }
-            if self.printer.matches(fetched, record) {
-                let record = OwnedRecord::copy(fetched, record, window.last());
-                window.push(record);
+            if !sink.printer.matches(fetched, record) {
+                return ControlFlow::Continue(());
+            }
+            if self.copied_bytes < COPIED_BYTES_MAX {
+                let copy = OwnedRecord::copy(fetched, record, window.last());
+                self.copied_bytes += copy.bytes_len();
+                window.push(copy);
+            } else {
+                window.push(OwnedRecord::placeholder(fetched, record, window.last()));
             }
             ControlFlow::Continue(())
         })?;
-        self.search.add(fetched, Some(end));
-        self.search.show();
+        sink.search.add(fetched, Some(end));
+        sink.search.show();
         Ok(())
     }
+}
+
+/// Fetches the records of the placeholders. One stays if its record was removed in the meantime.
+async fn fill_placeholders(
+    sink: &mut Sink<'_>,
+    consumer: &mut Consumer,
+    newest: &mut ByTime<OwnedRecord>,
+) -> anyhow::Result<()> {
+    let mut selected: BTreeMap<_, _> =
+        newest.partitions_mut().map(|(tp, records)| (tp.clone(), records)).collect_map();
+    let mut ranges = Ranges::new();
+    for (tp, records) in &selected {
+        let placeholders = || records.iter().filter(|record| record.is_placeholder());
+        if let Some((first, last)) = placeholders().next().zip(placeholders().next_back()) {
+            ranges.insert(tp.clone(), first.offset..last.offset.next());
+        }
+    }
+
+    let mut reader = start_reader(consumer, ranges).await?;
+    while let Some(event) = next_event(&mut reader, consumer, sink, TIMED_OUT).await? {
+        match event {
+            RangeEvent::Records { fetched, .. } => {
+                if let Some(records) = selected.get_mut(fetched.tp()) {
+                    fill_from(&fetched, records)?;
+                }
+            }
+            RangeEvent::Truncated { .. } => {}
+            RangeEvent::Failed { error, .. } => sink.fail(consumer, error)?,
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the placeholders in `records` whose records are in the fetch.
+fn fill_from(fetched: &Fetched, records: &mut [OwnedRecord]) -> anyhow::Result<()> {
+    for batch in fetched.stored_batches() {
+        let batch = batch?;
+        let offsets = batch.offsets();
+        let mut index = records.partition_point(|record| record.offset < offsets.start);
+        if records.get(index).is_none_or(|record| record.offset >= offsets.end) {
+            continue;
+        }
+        let _ = batch.decompress()?.for_each(&mut |record| {
+            while records.get(index).is_some_and(|wanted| wanted.offset < record.offset) {
+                index += 1;
+            }
+            let Some(wanted) = records.get(index) else { return ControlFlow::Break(()) };
+            // After a truncation, another record may have the offset.
+            let timestamp = record.timestamp.map_or(-1, |time| time.0);
+            if (wanted.offset, wanted.timestamp) == (record.offset, timestamp) {
+                let previous = records[..index].last();
+                records[index] = OwnedRecord::copy(fetched, record, previous);
+            }
+            ControlFlow::Continue(())
+        })?;
+    }
+    Ok(())
+}
+
+async fn start_reader(consumer: &mut Consumer, ranges: Ranges) -> anyhow::Result<RangeReader> {
+    consumer.enable_merge_mode((FETCH_BYTES / ranges.len().max(1)).max(PARTITION_FETCH_BYTES_MIN));
+    Ok(RangeReader::start(consumer, ranges).await?)
 }

@@ -5,14 +5,50 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use klog::client::{Client, ClientError, Cluster, Topics};
-use klog::types::TopicPartition;
+use klog::types::{TopicName, TopicPartition};
 use tokio::task::JoinHandle;
 
+use super::options::Options;
 use super::subscription::Subscription;
+use crate::output::Output;
 
 /// A partition that matched a pattern is forgotten after it is missing from this many metadata
 /// refreshes, which is one minute by default. If it reappears sooner, it resumes at its position.
 const MISSED_MAX: u32 = 12;
+
+/// The state of follow mode.
+pub struct Follower {
+    /// `None` in a group, where new partitions arrive through the assignment.
+    pub watcher: Option<PartitionWatcher>,
+    pub stalls: StallDetector,
+}
+
+impl Follower {
+    /// Warns about the partitions without a leader, which follow mode waits for.
+    pub fn start(
+        client: &Client,
+        options: &Options,
+        topics: &[TopicName],
+        in_group: bool,
+        out: Output,
+    ) -> Follower {
+        let cluster = client.cluster();
+        let mut leaderless = BTreeSet::new();
+        for topic in topics.iter().filter_map(|name| cluster.topics.get(name)) {
+            for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none())
+            {
+                if options.partitions.as_ref().is_none_or(|it| it.contains(&partition.index.get()))
+                {
+                    let tp = topic.tp(partition);
+                    out.warn(format!("{tp} has no leader; waiting for one"));
+                    leaderless.insert(tp);
+                }
+            }
+        }
+        let watcher = (!in_group).then(|| PartitionWatcher::new(client, options));
+        Follower { watcher, stalls: StallDetector::new(leaderless) }
+    }
+}
 
 /// Finds new partitions by refreshing the metadata in the background, every `metadata.max.age.ms`.
 #[derive(Debug)]
@@ -28,18 +64,13 @@ pub struct PartitionWatcher {
 }
 
 impl PartitionWatcher {
-    pub fn new(
-        client: &Client,
-        subscription: Subscription,
-        partitions: Option<BTreeSet<i32>>,
-    ) -> PartitionWatcher {
-        let next_check = Instant::now() + client.config().metadata_age_max;
+    fn new(client: &Client, options: &Options) -> PartitionWatcher {
         PartitionWatcher {
             client: client.clone(),
-            subscription,
-            partitions,
+            subscription: options.subscription.clone(),
+            partitions: options.partitions.clone(),
             deleted: BTreeMap::new(),
-            next_check,
+            next_check: Instant::now() + client.config().metadata_age_max,
             refresh: None,
         }
     }

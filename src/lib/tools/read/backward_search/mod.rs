@@ -14,4 +14,4 @@ mod tail;
 
 pub use page::{Order, Page, Timestamps};
 pub use partition::Match;
-pub use tail::Tail;
+pub use tail::{ByTime, Tail};

@@ -101,9 +101,17 @@ impl<T: Match> Tail<T> {
                 .iter()
                 .map(move |record| (record.timestamp(), tp, record.offset()))
         });
-        let mut all: Vec<_> = all.collect();
-        let index = all.len().checked_sub(self.count.max(1))?;
-        Some(*all.select_nth_unstable(index).1)
+        let mut newest = BinaryHeap::new();
+        for key in all {
+            if newest.len() < self.count {
+                newest.push(Reverse(key));
+            } else if let Some(mut oldest) = newest.peek_mut()
+                && oldest.0 < key
+            {
+                oldest.0 = key;
+            }
+        }
+        newest.peek().filter(|_| newest.len() == self.count).map(|oldest| oldest.0)
     }
 
     /// Returns the current window of a partition, to add its matches to.
@@ -145,14 +153,21 @@ impl<T: Match> Tail<T> {
     }
 
     /// Returns the N newest records in timestamp order.
-    pub fn finish(self) -> impl Iterator<Item = (TopicPartition, T)> {
+    pub fn finish(self) -> ByTime<T> {
         let found: Vec<_> = self
             .partitions
             .into_iter()
             .map(|(tp, partition)| (tp, partition.search.found))
             .collect();
         let total: usize = found.iter().map(|(_, records)| records.len()).sum();
-        ByTime::new(found).skip(total.saturating_sub(self.count))
+        let mut newest = ByTime::new(found);
+        for _ in self.count..total {
+            newest.next();
+        }
+        for (_, records) in &mut newest.partitions {
+            records.shrink_to_fit();
+        }
+        newest
     }
 }
 
@@ -173,7 +188,7 @@ impl<T: Match> TailWindow<'_, T> {
 
 /// Merges partitions by the running maximum of their timestamps. That keeps the offset order within
 /// a partition, even if its timestamps are out of order.
-struct ByTime<T> {
+pub struct ByTime<T> {
     partitions: Vec<(TopicPartition, VecDeque<T>)>,
     /// The running maximum at the first record of each non-empty partition, and that partition's
     /// index.
@@ -186,6 +201,11 @@ impl<T: Match> ByTime<T> {
             Some(Reverse((records.front()?.timestamp(), index)))
         });
         ByTime { heads: heads.collect(), partitions }
+    }
+
+    /// Returns the remaining records of each partition, in offset order.
+    pub fn partitions_mut(&mut self) -> impl Iterator<Item = (&TopicPartition, &mut [T])> {
+        self.partitions.iter_mut().map(|(tp, records)| (&*tp, records.make_contiguous()))
     }
 }
 

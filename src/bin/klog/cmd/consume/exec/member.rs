@@ -14,15 +14,13 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use klog::client::{Consumer, ConsumerConfig, Event};
-use klog::internal::tools::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition};
 
 use super::jobs::Joined;
 use super::processor::{BACKLOG_BYTES_MAX, Processor};
-use crate::cmd::consume::options::Options;
 use crate::cmd::consume::plan::Plan;
-use crate::cmd::consume::poll::WaitState;
-use crate::cmd::consume::reader::{Interrupted, Outcome, Reader};
+use crate::cmd::consume::poll::Poller;
+use crate::cmd::consume::sink::{Interrupted, Sink};
 use crate::cmd::consume::timeouts::POLL_TIMEOUT;
 use crate::output::is_peer_closed;
 
@@ -30,11 +28,8 @@ use crate::output::is_peer_closed;
 const REBALANCE_SHARE: f64 = 0.9;
 
 struct Member<'m, 'a> {
-    reader: &'m mut Reader<'a>,
-    options: &'m Options,
-    plan: &'m mut Plan,
+    poller: Poller<'m, 'a>,
     processor: Processor<'m>,
-    waits: WaitState,
     /// Whether the queues may hold records that existed at the start.
     is_catching_up: bool,
     /// The partitions that are paused because too much is queued.
@@ -62,21 +57,16 @@ struct Stop {
 /// Processes records until the plan is done, or until `-c`, `--timeout`, a signal or an error ends
 /// the run. The caller commits the final positions.
 pub async fn run(
-    reader: &mut Reader<'_>,
-    options: &Options,
+    sink: &mut Sink<'_>,
+    consumer: &mut Consumer,
+    plan: Plan,
     topics: &[TopicName],
-    plan: &mut Plan,
     processor: Processor<'_>,
-) -> anyhow::Result<Outcome> {
-    reader.consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
-    reader.consumer.set_retry_timeout(plan.has_end().then_some(NO_LEADER_TIMEOUT));
-    reader.subscribe(options, topics).await?;
+) -> anyhow::Result<()> {
+    consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
     let mut member = Member {
-        reader,
-        options,
-        plan,
+        poller: Poller::start(sink, consumer, plan, topics).await?,
         processor,
-        waits: WaitState::new(),
         is_catching_up: false,
         paused: BTreeSet::new(),
         revocation: None,
@@ -89,7 +79,7 @@ pub async fn run(
 }
 
 impl Member<'_, '_> {
-    async fn run(&mut self) -> anyhow::Result<Outcome> {
+    async fn run(&mut self) -> anyhow::Result<()> {
         loop {
             while let Some(joined) = self.processor.jobs.try_join_next() {
                 self.on_job_end(joined);
@@ -99,7 +89,7 @@ impl Member<'_, '_> {
             let started = Instant::now();
             let wait = self.start_jobs();
             if self.is_catching_up {
-                self.waits.exclude_scan(started);
+                self.poller.waits.exclude_scan(started);
                 self.is_catching_up = !self.processor.is_idle();
             }
             self.update_positions();
@@ -115,7 +105,7 @@ impl Member<'_, '_> {
     }
 
     fn config(&self) -> &ConsumerConfig {
-        &self.reader.consumer.client().config().consumer
+        &self.poller.consumer.client().config().consumer
     }
 
     /// Stops the run. The first error is its result, but any other replaces a signal.
@@ -125,7 +115,7 @@ impl Member<'_, '_> {
         match &mut self.stop {
             None => self.stop = Some(Stop { error, deadline }),
             Some(stop) if stop.error.is::<Interrupted>() => stop.error = error,
-            Some(_) => self.reader.out.warn_once(format!("{error:#}")),
+            Some(_) => self.poller.sink.out.warn_once(format!("{error:#}")),
         }
     }
 
@@ -133,7 +123,7 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return;
         }
-        if self.reader.shutdown.is_requested() {
+        if self.poller.sink.shutdown.is_requested() {
             self.stop_on_error(Err(Interrupted.into()));
         } else if is_peer_closed(&io::stdout()) {
             // The commands inherit stdout, so they would all fail.
@@ -145,7 +135,7 @@ impl Member<'_, '_> {
         self.check_stop();
         let result = self.processor.finish(joined, self.stop.is_some());
         self.stop_on_error(result);
-        self.waits.last_record = Instant::now();
+        self.poller.waits.last_record = Instant::now();
     }
 
     /// Kills the commands that must not run any longer.
@@ -155,7 +145,7 @@ impl Member<'_, '_> {
             let revocation = self.revocation.as_ref();
             revocation.is_some_and(|it| now >= it.deadline && it.partitions.contains(tp))
         };
-        let has_session = self.reader.consumer.has_session();
+        let has_session = self.poller.consumer.has_session();
         for tp in self.processor.jobs.partitions() {
             let reason = if !has_session {
                 "the group session has expired (session.timeout.ms)"
@@ -175,7 +165,8 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return Duration::MAX;
         }
-        let Reader { printer, consumer, shutdown, .. } = &mut *self.reader;
+        let Poller { sink, consumer, plan, .. } = &mut self.poller;
+        let Sink { printer, shutdown, .. } = &mut **sink;
         let may_start = |tp: &TopicPartition| {
             let is_revoked = self.revocation.as_ref().is_some_and(|it| it.partitions.contains(tp));
             !is_revoked
@@ -183,7 +174,7 @@ impl Member<'_, '_> {
                 && consumer.has_session()
                 && !shutdown.is_requested()
         };
-        let is_at_end = |tp: &TopicPartition| !self.plan.open().contains(tp);
+        let is_at_end = |tp: &TopicPartition| !plan.open().contains(tp);
         match self.processor.start_jobs(printer, &may_start, &is_at_end) {
             Ok(wait) => wait,
             Err(error) => {
@@ -193,43 +184,41 @@ impl Member<'_, '_> {
         }
     }
 
-    /// Passes the progress on to the reader, which commits it.
+    /// Passes the progress on to the sink, which commits it.
     fn update_positions(&mut self) {
         for (tp, position) in self.processor.take_positions() {
-            let index = self.reader.stdout.index(&tp);
-            self.reader.stdout.skip_to(index, position);
+            let index = self.poller.sink.stdout.index(&tp);
+            self.poller.sink.stdout.skip_to(index, position);
         }
-        self.reader.finished_count = Some(self.processor.finished_count);
+        self.poller.membership().finished_count = Some(self.processor.finished_count);
     }
 
     /// Returns the result if the run is over. Call it only while no job is running.
-    async fn outcome(&mut self) -> Option<anyhow::Result<Outcome>> {
-        let is_done = self.plan.is_done() && self.processor.is_idle();
+    async fn outcome(&mut self) -> Option<anyhow::Result<()>> {
+        let is_done = self.poller.plan.is_done() && self.processor.is_idle();
         let is_count_reached = self.processor.is_count_reached();
         if let Some(Stop { error, .. }) = self.stop.take() {
             // A signal during the last command has not cut the run short.
             let is_complete = error.is::<Interrupted>() && (is_done || is_count_reached);
-            return Some(if is_complete { Ok(self.reader.outcome()) } else { Err(error) });
+            return Some(if is_complete { Ok(()) } else { Err(error) });
         }
         if is_count_reached {
-            return Some(Ok(self.reader.outcome()));
+            return Some(Ok(()));
         }
         if is_done {
-            return Some(self.reader.finish_plan(self.plan).await.map(|()| self.reader.outcome()));
+            return Some(self.poller.finish_plan().await);
         }
-        if self.processor.has_work() && self.reader.consumer.has_session() {
-            self.waits.last_record = Instant::now();
+        if self.processor.has_work() && self.poller.consumer.has_session() {
+            self.poller.waits.last_record = Instant::now();
         }
-        let has_timed_out = self.waits.has_timed_out(self.options);
-        if let Err(failure) =
-            self.reader.check_transaction_wait(self.options, self.plan, &self.waits)
-        {
+        let has_timed_out = self.poller.waits.has_timed_out(self.poller.sink.options);
+        if let Err(failure) = self.poller.check_transaction_wait() {
             return Some(Err(failure.into()));
         }
         if !has_timed_out {
             return None;
         }
-        Some(self.reader.timed_out(self.options, self.plan, &self.waits))
+        Some(self.poller.timed_out())
     }
 
     /// Waits up to `wait` for a job to end or for an event, and handles it.
@@ -244,7 +233,7 @@ impl Member<'_, '_> {
         if self.can_poll && self.revocation.is_none() {
             self.poll(wait).await?;
         } else {
-            self.reader.consumer.keep_alive();
+            self.poller.consumer.keep_alive();
             tokio::select! {
                 Some(joined) = self.processor.jobs.join_next() => self.on_job_end(joined),
                 () = tokio::time::sleep(wait) => {}
@@ -252,26 +241,26 @@ impl Member<'_, '_> {
         }
 
         self.update_positions();
-        self.reader.commit_if_due()?;
+        self.poller.sink.commit_if_due(self.poller.consumer)?;
         if self.stop.is_some() {
             return Ok(());
         }
-        if let Some(error) = self.reader.join_error(self.plan) {
+        if let Some(error) = self.poller.join_error() {
             return Err(anyhow::Error::from(error).context("cannot join the group"));
         }
-        self.reader.check_assignment_wait(self.plan, &mut self.waits)?;
-        Ok(self.reader.follow_changes(self.plan).await?)
+        self.poller.check_assignment_wait()?;
+        Ok(self.poller.follow_changes().await?)
     }
 
     fn pause_full_partitions(&mut self) {
-        let full = self.processor.full_partitions(&self.reader.owned);
+        let full = self.processor.full_partitions(&self.poller.membership().owned);
         for tp in full.difference(&self.paused) {
-            self.reader.consumer.pause(tp);
+            self.poller.consumer.pause(tp);
         }
         for tp in self.paused.difference(&full) {
             // A partition stays paused at the end of its range.
-            if self.plan.open().contains(tp) {
-                self.reader.consumer.resume(tp);
+            if self.poller.plan.open().contains(tp) {
+                self.poller.consumer.resume(tp);
             }
         }
         self.paused = full;
@@ -280,7 +269,7 @@ impl Member<'_, '_> {
     async fn poll(&mut self, wait: Duration) -> anyhow::Result<()> {
         let polled = tokio::select! {
             biased;
-            polled = self.reader.consumer.poll(wait) => polled,
+            polled = self.poller.consumer.poll(wait) => polled,
             Some(joined) = self.processor.jobs.join_next() => {
                 self.on_job_end(joined);
                 return Ok(());
@@ -290,16 +279,16 @@ impl Member<'_, '_> {
         let Some(event) = polled? else {
             if self.stop.is_none() {
                 let unfinished = self.processor.unfinished();
-                self.reader.check_ends(self.plan, &unfinished).await;
-                self.reader.report_unreachable(self.plan, &mut self.waits);
+                self.poller.check_ends(&unfinished).await;
+                self.poller.report_unreachable();
             }
             return Ok(());
         };
-        let restarts_timeout = self.reader.observe(&event, &mut self.waits);
-        self.is_catching_up |= self.reader.is_catching_up(&event);
+        let restarts_timeout = self.poller.observe(&event);
+        self.is_catching_up |= self.poller.is_catching_up(&event);
         self.on_event(event).await?;
         if restarts_timeout {
-            self.waits.last_record = Instant::now();
+            self.poller.waits.last_record = Instant::now();
         }
         Ok(())
     }
@@ -308,18 +297,18 @@ impl Member<'_, '_> {
         match event {
             Event::Records(fetched) => {
                 let tp = fetched.tp().clone();
-                if !self.reader.owned.contains(&tp) {
-                    self.reader.consumer.pause(&tp);
+                if !self.poller.owns(&tp) {
+                    self.poller.consumer.pause(&tp);
                     return Ok(());
                 }
-                let is_wanted = self.reader.accept_fetch(&fetched, self.plan);
+                let is_wanted = self.poller.accept_fetch(&fetched);
                 if !is_wanted {
                     return Ok(());
                 }
-                let end = self.plan.end(&tp);
-                let is_finished = self.plan.advance(&tp, fetched.next_offset());
+                let end = self.poller.plan.end(&tp);
+                let is_finished = self.poller.plan.advance(&tp, fetched.next_offset());
                 if is_finished {
-                    self.reader.consumer.pause(&tp);
+                    self.poller.consumer.pause(&tp);
                 }
                 self.processor.push(fetched, end);
             }
@@ -328,11 +317,11 @@ impl Member<'_, '_> {
             Event::Assigned(partitions) => {
                 // The consumer also restarts partitions whose topic has reappeared.
                 self.discard(&partitions, "its partition was assigned again");
-                self.reader.on_assigned(&partitions, self.options, self.plan).await?;
+                self.poller.on_assigned(&partitions).await?;
             }
             Event::Revoked(partitions) => {
                 for tp in partitions.iter().filter(|tp| self.processor.jobs.is_running(tp)) {
-                    self.reader.out.debug(format!("waiting for {tp} before the rebalance"));
+                    self.poller.sink.out.debug(format!("waiting for {tp} before the rebalance"));
                 }
                 // The group's timer may have started one heartbeat before this member heard of it.
                 let config = self.config();
@@ -342,31 +331,37 @@ impl Member<'_, '_> {
             }
             Event::Lost(partitions) => {
                 self.discard(&partitions, "its partition was lost");
-                self.reader.on_lost(&partitions, self.plan);
+                self.poller.on_lost(&partitions);
             }
             Event::TopicRecreated(partitions) => {
                 self.discard(&partitions, "its topic was deleted");
-                self.reader.on_recreated(&partitions, self.plan)?;
+                self.poller.on_recreated(&partitions)?;
             }
-            Event::Failed { tp, error } => self.reader.fail(&tp, error, self.plan)?,
+            Event::Failed { tp, error } => self.poller.fail(&tp, error)?,
         }
         Ok(())
     }
 
     /// Commits, and drops revoked partitions whose commands have ended.
     async fn give_up(&mut self, partitions: BTreeSet<TopicPartition>) -> anyhow::Result<()> {
-        let positions = self.reader.positions()?;
-        let Reader { committer, consumer, .. } = &mut *self.reader;
+        let consumer = &*self.poller.consumer;
+        let Sink { membership: Some(membership), stdout, .. } = &mut *self.poller.sink else {
+            return Ok(());
+        };
+        let positions = membership.positions(consumer, stdout)?;
         // The commands of other partitions must be killed if the session expires meanwhile.
         let committed = tokio::select! {
-            result = committer.commit_and_wait(consumer, positions) => Some(result),
+            result = membership.committer.commit_and_wait(consumer, positions) => Some(result),
             () = session_end(consumer) => None,
         };
         self.discard(&partitions, "its partition was revoked");
-        self.reader.complete_revocation(partitions, self.plan);
+        self.poller.complete_revocation(partitions);
+        let membership = self.poller.membership();
         match committed.transpose()? {
-            Some(retriable_error) => self.reader.report_rebalance_commit(retriable_error),
-            None => self.reader.warn_evicted(),
+            Some(retriable_error) => {
+                membership.report_rebalance_commit(retriable_error, self.processor.finished_count)
+            }
+            None => membership.warn_evicted(),
         }
         Ok(())
     }
@@ -376,12 +371,12 @@ impl Member<'_, '_> {
         for tp in partitions {
             let had_records = self.processor.discard(tp, reason);
             if had_records {
-                self.plan.reopen(tp);
+                self.poller.plan.reopen(tp);
             }
-            self.reader.forget(tp, self.plan);
+            self.poller.forget(tp);
             let was_paused = self.paused.remove(tp);
             if was_paused {
-                self.reader.consumer.resume(tp);
+                self.poller.consumer.resume(tp);
             }
         }
     }

@@ -51,7 +51,7 @@ pub fn run(
         .into());
     }
 
-    let topics = selection::topics(&session, options)?;
+    let topics = selection::topics(&session, options, true)?;
     session.block_on(start::initialize(
         &session.client,
         share,

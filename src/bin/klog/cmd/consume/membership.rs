@@ -1,0 +1,216 @@
+//! The state of a member of a consumer group, and its commits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::{Duration, Instant};
+
+use klog::client::{ClientError, Consumer};
+use klog::internal::records::offset_expr::OffsetExpr;
+use klog::types::{Offset, TopicPartition};
+
+use super::committer::Committer;
+use super::mode::Mode;
+use super::options::Options;
+use super::processed::{Processed, RunEnd, wait_for_reader};
+use super::replay::{READER_FAILED, list_offsets, not_moved_back};
+use super::stdout::TrackedStdout;
+use super::timeouts::POLL_TIMEOUT;
+use crate::error::{self, Failure};
+use crate::output::Output;
+use crate::process::signals::Shutdown;
+use crate::session::Session;
+
+/// How long the final commit is retried.
+const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
+
+pub struct Membership {
+    pub committer: Committer,
+    /// The partitions that the group assigned. The consumer lists revoked partitions until the next
+    /// poll, even if another member already has them.
+    pub owned: BTreeSet<TopicPartition>,
+    /// The group's name, until klog has printed the notice that committed offsets override `-o`.
+    pub resume_notice: Option<String>,
+    /// With `--exec`, the number of records that are finished. The printer runs ahead of that.
+    pub finished_count: Option<u64>,
+    out: Output,
+}
+
+impl Membership {
+    /// Returns `None` if the mode has no consumer group.
+    pub fn new(session: &Session, options: &Options, mode: &Mode) -> Option<Membership> {
+        let group = mode.group()?;
+        let has_explicit_start = options.range.from.is_some_and(|expr| expr != OffsetExpr::Stored);
+        Some(Membership {
+            committer: Committer::new(&session.client.config().consumer, session.out),
+            owned: BTreeSet::new(),
+            resume_notice: has_explicit_start.then(|| group.to_owned()),
+            finished_count: mode.exec().map(|_| 0),
+            out: session.out,
+        })
+    }
+
+    /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
+    /// stdout or finished by `--exec`. Fails if stdout is a file that cannot be synced.
+    pub fn positions(
+        &self,
+        consumer: &Consumer,
+        stdout: &mut TrackedStdout,
+    ) -> io::Result<BTreeMap<TopicPartition, Offset>> {
+        for tp in &self.owned {
+            if let Some(at) = consumer.position(tp) {
+                stdout.set_start(tp, at);
+            }
+        }
+        let positions = stdout.positions();
+        if self.committer.is_enabled() {
+            stdout.sync()?;
+        }
+        Ok(positions)
+    }
+
+    pub fn commit_if_due(
+        &mut self,
+        consumer: &Consumer,
+        stdout: &mut TrackedStdout,
+    ) -> anyhow::Result<()> {
+        if !self.committer.is_due() {
+            return Ok(());
+        }
+        let positions = self.positions(consumer, stdout)?;
+        Ok(self.committer.commit_in_background(consumer, positions)?)
+    }
+
+    /// Warns if the commit before a rebalance has failed.
+    pub fn report_rebalance_commit(
+        &mut self,
+        retriable_error: Option<ClientError>,
+        records_count: u64,
+    ) {
+        let was_evicted = self.committer.take_evicted();
+        if was_evicted {
+            self.warn_evicted();
+        } else if let Some(error) = retriable_error
+            && records_count > 0
+        {
+            self.out.warn(format!(
+                "the offset commit before a rebalance was not confirmed, so records may be \
+                 redelivered: {error}"
+            ));
+        }
+    }
+
+    /// Waits for the reader of stdout, and commits what it has processed. Fails if the reader has.
+    pub async fn finish(
+        &mut self,
+        consumer: &Consumer,
+        stdout: &mut TrackedStdout,
+        shutdown: &Shutdown,
+        end: RunEnd,
+        records_count: u64,
+    ) -> anyhow::Result<()> {
+        if !self.committer.is_enabled() {
+            return Ok(());
+        }
+        // Check this before taking the positions. A record that is read in between then causes a
+        // needless warning instead of a missing one.
+        if stdout.has_unread() {
+            self.out
+                .warn("records not yet read from stdout are not committed and will be redelivered");
+        }
+        let keep_alive = || consumer.keep_alive();
+        let processed = wait_for_reader(stdout, end, shutdown, &keep_alive).await;
+        let (reason, undone) = match &processed {
+            Processed::AllRead => return self.commit_final(consumer, stdout, records_count).await,
+            Processed::BeforeLastRead => (
+                "the reader of stdout exited early, and may have dropped records that it had read",
+                stdout.undo_last_read(),
+            ),
+            Processed::Nothing(reason) => (reason.as_str(), stdout.undo_all()),
+        };
+
+        let committed = self.commit_final(consumer, stdout, records_count).await;
+        let positions = stdout.positions();
+        let (moved, stuck): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            undone.into_iter().partition(|(tp, _)| {
+                positions.get(tp).is_some_and(|offset| self.committer.is_committed(tp, *offset))
+            });
+        let mut message = reason.to_owned();
+        if !moved.is_empty() {
+            message += &format!("; the next run starts at {}", list_offsets(&moved));
+        }
+        if !stuck.is_empty() {
+            self.out.warn(message);
+            let cause = match committed {
+                Ok(()) => "this member no longer has those partitions".to_owned(),
+                Err(error) => format!("{error:#}"),
+            };
+            return Err(not_moved_back(&stuck, &cause).into());
+        }
+        if processed == Processed::BeforeLastRead {
+            self.out.warn(message);
+            return committed;
+        }
+        let hint = "to commit each record once it is processed, use --exec COMMAND";
+        Err(Failure::failed(READER_FAILED, message).hint(hint).into())
+    }
+
+    /// Commits the final offsets, and retries retriable errors for a short time.
+    async fn commit_final(
+        &mut self,
+        consumer: &Consumer,
+        stdout: &mut TrackedStdout,
+        records_count: u64,
+    ) -> anyhow::Result<()> {
+        let deadline = Instant::now() + LAST_COMMIT_MAX;
+        let positions = self.positions(consumer, stdout)?;
+        if !self.committer.has_uncommitted(&positions) {
+            // This only repeats confirmed offsets, so an unavailable coordinator is no failure.
+            let commit = self.committer.commit_and_wait(consumer, positions);
+            if let Ok(Err(error)) = tokio::time::timeout(LAST_COMMIT_MAX, commit).await {
+                self.out.debug(format!("cannot repeat the last offset commit: {error}"));
+            }
+            if self.committer.take_evicted() {
+                self.warn_evicted();
+            }
+            return Ok(());
+        }
+        while let Some(error) = self.committer.commit_and_wait(consumer, positions.clone()).await? {
+            if Instant::now() > deadline {
+                let failure = error::from_client(
+                    &error,
+                    format!(
+                        "the final offset commit was not confirmed, so records may be \
+                         redelivered: {error}"
+                    ),
+                );
+                return Err(Failure { code: "not_committed", ..failure }.into());
+            }
+            tokio::time::sleep(POLL_TIMEOUT).await;
+        }
+
+        if records_count > 0 && self.committer.has_uncommitted(&positions) {
+            let message = "the final offset commit was rejected (no longer a group member, or the \
+                           topic was deleted); records may be redelivered";
+            let runs_commands = self.finished_count.is_some();
+            if runs_commands {
+                return Err(Failure::failed("not_committed", message).into());
+            }
+            self.out.warn(message);
+        } else if self.committer.take_evicted() {
+            self.warn_evicted();
+        }
+        Ok(())
+    }
+
+    pub fn warn_evicted(&mut self) {
+        self.committer.take_evicted();
+        let message = if self.finished_count.is_some() {
+            "removed from the group (no heartbeat for session.timeout.ms): records processed since \
+             the last commit may be redelivered"
+        } else {
+            "removed from the group (no heartbeat for session.timeout.ms, or stdout blocked for \
+             max.poll.interval.ms): records printed since the last commit may be redelivered"
+        };
+        self.out.warn(message);
+    }
+}
