@@ -585,7 +585,9 @@ pub mod records {
     }
 
     pub mod jq {
-        pub use crate::records::jq::{JqFilter, JqResult};
+        pub use crate::records::jq::{
+            Edit, EditedRecord, JqError, JqErrorKind, JqFilter, JqResult,
+        };
     }
 
     pub mod jsonl {
@@ -593,7 +595,9 @@ pub mod records {
     }
 
     pub mod offset_expr {
-        pub use crate::records::offset_expr::{OffsetExpr, OffsetRange, parse_offset, parse_range};
+        pub use crate::records::offset_expr::{
+            OffsetExpr, OffsetRange, parse_offset, parse_offsets, parse_typed,
+        };
     }
 
     pub mod offsets_csv {
@@ -759,7 +763,7 @@ pub mod tools {
 
         pub mod redrive {
             pub use crate::tools::copy::redrive::{
-                Redrive, RedriveCount, RedriveOutcome, RedriveParams, binary_number,
+                Redrive, RedriveCount, RedriveOutcome, RedriveParams,
             };
         }
 
@@ -788,6 +792,14 @@ pub mod tools {
     pub mod read {
         pub mod backward_search {
             pub use crate::tools::read::backward_search::{ByTime, Match, Tail};
+        }
+
+        pub mod pipeline {
+            pub use crate::tools::read::pipeline::{
+                Decodings, Expression, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
+                PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Sample,
+                Selected, Selection, Worker,
+            };
         }
 
         pub mod range_reader {

@@ -74,7 +74,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("records", &["types", "client", "schema"]),
     ("registry", &["types", "os", "config", "net", "net::http_server", "client", "schema"]),
     ("tools", &["types", "os", "config", "client", "schema", "records"]),
-    ("tools::read", &["types", "os", "config", "client", "schema", "records", "tools"]),
+    ("tools::read", &["types", "os", "config", "client", "schema", "records", "registry", "tools"]),
     (
         "tools::admin",
         &["types", "os", "config", "client", "schema", "records", "tools", "tools::read"],

@@ -5,6 +5,7 @@ mod client;
 pub mod cluster;
 mod connection;
 pub mod hints;
+mod pipeline;
 mod registry;
 mod serdes;
 mod spelling;
@@ -15,6 +16,7 @@ use std::io;
 use klog::client::{ClientError, ConfigError};
 use klog::cluster::ClusterError;
 use klog::internal::tools::ToolError;
+use klog::internal::tools::read::pipeline::PipelineError;
 
 pub use self::client::{from_client, from_config_request};
 use self::hints::Hint;
@@ -23,6 +25,9 @@ use self::hints::Hint;
 pub const FAILED: u8 = 1;
 /// The exit status for an invalid command line.
 pub const USAGE: u8 = 2;
+/// The hint for the code `no_registry`.
+pub const NO_REGISTRY_HINT: &str = "pass --registry URL, set KLOG_SCHEMA_REGISTRY_URL, or start a \
+     local cluster with '--with registry'";
 
 /// An error as it is reported to the user.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -90,6 +95,9 @@ pub fn classify(error: &anyhow::Error) -> Failure {
         }
         if let Some(error) = cause.downcast_ref::<ToolError>() {
             return Failure { message, ..error.into() };
+        }
+        if let Some(error) = cause.downcast_ref::<PipelineError>() {
+            return Failure { message, ..error.clone().into() };
         }
         if let Some(error) = cause.downcast_ref::<ClientError>() {
             return from_client(error, message);

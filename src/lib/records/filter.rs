@@ -10,14 +10,14 @@ use crate::records::ToolError;
 pub type Predicate<'a> = dyn FnMut(&RecordView<'_>) -> Result<bool, ToolError> + 'a;
 
 /// A condition on the key, the value or a header.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct RecordFilter {
     negated: bool,
     field: Field,
     regex: Regex,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Field {
     Key,
     Value,
@@ -53,6 +53,16 @@ impl RecordFilter {
         let regex = Regex::new(pattern)
             .map_err(|error| ToolError::invalid(format!("invalid --grep '{text}': {error}")))?;
         Ok(RecordFilter { negated, field, regex })
+    }
+
+    /// Returns whether the condition is about the key.
+    pub fn reads_key(&self) -> bool {
+        matches!(self.field, Field::Key)
+    }
+
+    /// Returns whether the condition is about the value.
+    pub fn reads_value(&self) -> bool {
+        matches!(self.field, Field::Value)
     }
 
     /// Returns whether the record meets the condition. Null matches no pattern, not even the empty

@@ -3,6 +3,7 @@
 mod demand;
 mod equality;
 mod input;
+mod next;
 mod outline;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use jaq_json::{Num, Rc, Val};
 
 use self::demand::Demand;
 use self::equality::Equality;
+pub use self::next::{Edit, EditedRecord, JqError, JqErrorKind};
 use self::outline::Outline;
 use super::jsonl::Embed;
 use super::record::RecordView;
@@ -36,6 +38,8 @@ pub struct JqFilter {
     needed_for_results: Demand,
     equality: Option<Equality>,
     outline: Outline,
+    code: String,
+    is_lenient: bool,
 }
 
 /// One output of an expression.
@@ -80,6 +84,8 @@ impl JqFilter {
         let term = load::parse(code, |parser| parser.term());
         Ok(JqFilter {
             filter,
+            code: code.to_owned(),
+            is_lenient: false,
             needed_to_decide: Demand::of_expression(code, &Demand::TYPE_ONLY),
             needed_for_results: Demand::of_expression(code, &Demand::Whole),
             equality: term.as_ref().and_then(Equality::of_expression),
@@ -106,7 +112,7 @@ impl JqFilter {
 
     /// Returns the results for a record, or the message of a run-time error. No results means that
     /// the record is filtered out.
-    pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, String> {
+    fn run_record(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, String> {
         self.run_on(&|demand| input::of_record(record, embed, demand))
     }
 

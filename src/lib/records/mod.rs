@@ -1,5 +1,6 @@
 //! Text representations of records, offsets and times.
 
+pub mod binary_headers;
 pub mod csv_output;
 pub(crate) mod error;
 pub mod escape;

@@ -1,5 +1,8 @@
 //! Parses offset expressions and ranges such as `start`, `-10` and `@-1h:end`.
 
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, civil};
+
 use super::time::{format_time, parse_time, unknown_zone};
 use crate::records::ToolError;
 
@@ -68,6 +71,58 @@ impl OffsetExpr {
 /// Parses one offset expression.
 pub fn parse_offset(text: &str, now_ms: i64) -> Result<OffsetExpr, ToolError> {
     parse_expr(text, now_ms).ok_or_else(|| invalid(text))
+}
+
+/// Parses the values of `-o`. kcat spells a time range as two of them: `s@START` and `e@END`.
+pub fn parse_offsets(texts: &[String], now_ms: i64) -> Result<OffsetRange, ToolError> {
+    let texts = texts.iter().map(|text| &text[usize::from(text.starts_with("s@"))..]);
+    let (ends, starts): (Vec<&str>, Vec<&str>) = texts.partition(|text| text.starts_with("e@"));
+    match (&starts[..], &ends[..]) {
+        ([], []) => Ok(OffsetRange { from: None, to: None }),
+        ([start], []) => parse_range(start, now_ms),
+        ([] | [_], [end]) => parse_range(&format!("{}:{}", starts.concat(), &end[1..]), now_ms),
+        _ => Err(ToolError::invalid("the offset is given more than once")
+            .hint("write a range as -o FROM:TO")),
+    }
+}
+
+/// Parses a position that was typed on a screen which shows times in `zone`, and also returns it as
+/// a value of `-o`. The `@` before a time is optional, and a time of day means today.
+pub fn parse_typed(text: &str, now_ms: i64, zone: &TimeZone) -> Option<(OffsetExpr, String)> {
+    let text = text.trim();
+    let candidates = match local_time(text, now_ms, zone) {
+        Some(time) => vec![format!("@{time}")],
+        None => vec![text.to_owned(), format!("@{text}")],
+    };
+    candidates
+        .into_iter()
+        .find_map(|text| Some((parse_expr(&text, now_ms)?, text)))
+        .filter(|(expr, _)| *expr != OffsetExpr::Stored)
+}
+
+/// Parses a date or a time that has no UTC offset. It is in `zone`, unless `UTC` follows it.
+fn local_time(position: &str, now_ms: i64, zone: &TimeZone) -> Option<Timestamp> {
+    let text = position.strip_prefix('@').unwrap_or(position);
+    let (text, zone) = match text.strip_suffix("UTC") {
+        Some(text) => (text.trim_end(), TimeZone::UTC),
+        None => (text, zone.clone()),
+    };
+    let is_offset = is_number(position) || !text.starts_with(|first: char| first.is_ascii_digit());
+    // `civil::DateTime` would ignore a zone.
+    let has_zone = text.contains('[') || text.parse::<Timestamp>().is_ok();
+    if is_offset || has_zone {
+        return None;
+    }
+
+    let is_time_of_day = text.contains(':') && text.chars().all(|c| "0123456789:.".contains(c));
+    let time = if is_time_of_day {
+        let padding = if text.find(':') == Some(1) { "0" } else { "" };
+        let today = zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date();
+        today.to_datetime(format!("{padding}{text}").parse().ok()?)
+    } else {
+        text.parse::<civil::DateTime>().ok()?
+    };
+    zone.to_timestamp(time).ok()
 }
 
 /// Parses `start[:end]`.

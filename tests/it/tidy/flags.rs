@@ -38,6 +38,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/copy/redrive/", &["topic redrive"]),
     ("tools/copy/", &["topic copy", "mirror"]),
     ("tools/log_end.rs", &["topic copy"]),
+    ("tools/read/", &["consume", "topic copy"]),
 ];
 
 /// Matches `klog` and its arguments, up to the end of the quotation, clause or shell command.

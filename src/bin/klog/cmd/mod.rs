@@ -2,6 +2,7 @@
 //! implementation of one.
 
 mod acl;
+mod bad_records;
 mod bench;
 mod browse;
 mod cluster;
@@ -14,6 +15,7 @@ mod https;
 mod listen;
 mod log;
 mod mirror;
+mod pipeline;
 mod produce;
 mod profile;
 mod quota;

@@ -267,7 +267,7 @@ fn check_agreement(code: &str, records: &[[Option<Vec<u8>>; 2]], embed: Embed) {
 
         let whole = input::of_record(&record, embed, &Demand::Whole);
         let expected = whole.and_then(|input| filter.evaluate(input));
-        assert_eq!(texts(filter.run(&record, embed)), texts(expected), "{context}");
+        assert_eq!(texts(filter.run_record(&record, embed)), texts(expected), "{context}");
 
         let whole = input::of_json(&envelope, &Demand::Whole);
         let expected = whole.and_then(|input| filter.evaluate(input));

@@ -1,15 +1,20 @@
 //! Decodes keys or values, with the schema that each one names or with a given one.
 
 use std::collections::HashMap;
+use std::time::{Duration, Instant};
 
-use super::payload::{Payload, PayloadCodec};
+use super::payload::{Payload, PayloadCodec, redact};
 use super::prefix::Tagged;
 use super::{LocalSchema, Primitive, RecordPart, SchemaId, SerdeError};
 use crate::registry::{RegistryClient, RegistryError};
-use crate::schema::{Anomaly, DataError, SchemaType, decode_container};
+use crate::schema::{Anomaly, DataError, Scalars, SchemaType, decode_container};
 
 /// Binary data can look like any number of ids. The cache is emptied at this size.
 const CACHED_SCHEMAS_MAX: usize = 1000;
+/// After a failed request, look-ups fail at once for this long, and for a multiple of the time that
+/// the request took. Otherwise every record would wait for a registry that is down.
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF_FACTOR: u32 = 4;
 
 /// How to decode a key or a value.
 #[derive(Clone, Debug)]
@@ -22,7 +27,7 @@ pub enum Decoding {
     Registered(SchemaType),
     /// As numbers or a UUID.
     Primitive(Primitive),
-    /// With a schema file.
+    /// With a schema file, unless the registry has the schema that the record names.
     Local(LocalSchema),
 }
 
@@ -51,9 +56,33 @@ pub struct Decoded {
     pub schema: Option<(SchemaType, SchemaId)>,
     /// False for unquoted text, such as a UUID.
     pub is_json: bool,
+    layout: Layout,
+}
+
+/// What the decoded bytes consist of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Layout {
+    Primitive,
+    Container,
+    /// A payload of the schema file, without a schema id.
+    Bare,
+    /// A schema id, in a header or before the payload.
+    Tagged,
+    /// Like `Tagged`, for the Protobuf message that was named with the schema file.
+    Named,
 }
 
 impl Decoded {
+    /// Returns whether a schema describes the data.
+    pub fn has_schema(&self) -> bool {
+        self.layout != Layout::Primitive
+    }
+
+    /// Returns whether the output is the unquoted text of a schema that is a single string.
+    pub fn is_schema_string(&self) -> bool {
+        self.has_schema() && !self.is_json
+    }
+
     /// Describes an anomaly of the payload, with the id of its schema.
     pub fn describe(&self, anomaly: &Anomaly) -> String {
         match self.schema {
@@ -77,6 +106,8 @@ pub struct Deserializer {
     other_topics: HashMap<String, Schemas>,
     /// The number of schemas in `schemas` and `other_topics`.
     schemas_count: usize,
+    /// The last failure of the registry, and when to try again.
+    outage: Option<(RegistryError, Instant)>,
 }
 
 type Schemas = HashMap<SchemaId, Result<PayloadCodec, SerdeError>>;
@@ -96,7 +127,13 @@ impl Deserializer {
             schemas: HashMap::new(),
             other_topics: HashMap::new(),
             schemas_count: 0,
+            outage: None,
         }
+    }
+
+    /// Returns whether the decoding is [`Decoding::Auto`].
+    pub fn is_auto(&self) -> bool {
+        matches!(self.decoding, Decoding::Auto)
     }
 
     /// Appends the decoded form of `bytes`, or returns `None` if they are to be shown unchanged.
@@ -133,46 +170,131 @@ impl Deserializer {
             && let Some(json) = self.read_container(bytes)?
         {
             out.extend_from_slice(&json);
-            return Ok(Some((Decoded { schema: None, is_json: true }, None)));
+            let decoded = Decoded { schema: None, is_json: true, layout: Layout::Container };
+            return Ok(Some((decoded, None)));
         }
 
-        let tagged = Tagged::read(bytes, header);
-        // A small big-endian number looks like id 0.
-        let has_id =
-            header.is_some() || matches!(tagged, Some(Tagged { id: SchemaId::Id(1..), .. }));
+        let has_id = has_schema_id(bytes, header);
         let required_type = match &self.decoding {
             Decoding::Auto if has_id && self.registry.is_some() => None,
             Decoding::Auto | Decoding::Raw => return Ok(None),
             Decoding::Registered(schema_type) => Some(*schema_type),
             Decoding::Primitive(primitive) => {
                 let is_json = primitive.decode(bytes, out)?;
-                return Ok(Some((Decoded { schema: None, is_json }, None)));
+                let decoded = Decoded { schema: None, is_json, layout: Layout::Primitive };
+                return Ok(Some((decoded, None)));
             }
             Decoding::Local(local) => {
-                let tagged = if has_id && !local.is_bare { tagged } else { None };
-                let Payload { is_json, anomaly } = decode_local(local, bytes, tagged, out)?;
-                return Ok(Some((Decoded { schema: None, is_json }, anomaly)));
+                let local = local.clone();
+                let tagged = Tagged::read(bytes, header).filter(|_| has_id && !local.is_bare);
+                return self.decode_local(&local, topic, bytes, tagged, out).map(Some);
             }
         };
 
-        let tagged = tagged.ok_or_else(|| missing_id_error(bytes, header))?;
+        let tagged = Tagged::read(bytes, header).ok_or_else(|| missing_id_error(bytes, header))?;
         let id = tagged.id;
+        let codec = self.look_up(topic, id)?.as_ref().map_err(SerdeError::clone)?;
+        decode_registered(codec, required_type, tagged, out).map(Some)
+    }
+
+    /// Appends `input` in the encoding of `original`, which the last call has decoded as `decoded`.
+    /// The error quotes no data.
+    pub fn encode_like(
+        &self,
+        decoded: Decoded,
+        original: &[u8],
+        header: Option<&[u8]>,
+        input: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let codec = match (decoded.layout, decoded.schema, &self.decoding) {
+            (Layout::Container, ..) => {
+                return Err("it is an Avro container, so the result needs a schema".to_owned());
+            }
+            (_, Some((_, id)), _) => self.schemas.get(&id).and_then(|codec| codec.as_ref().ok()),
+            (_, None, Decoding::Primitive(primitive)) => {
+                return primitive.encode(input, out).map_err(|error| redact(&error, None));
+            }
+            (_, None, Decoding::Local(local)) => Some(&local.codec),
+            (_, None, Decoding::Auto | Decoding::Raw | Decoding::Registered(_)) => None,
+        };
+        let codec = codec.expect("the schema of the last record is cached");
+        encode_after_prefix(codec, decoded, original, header, input, out)
+            .map_err(|error| redact(&error, Some(&codec.schema)))
+    }
+
+    /// Decodes with a schema file. Another version of an Avro schema can read the same bytes as
+    /// other fields, so the writer's schema is used if the registry has it.
+    fn decode_local(
+        &mut self,
+        local: &LocalSchema,
+        topic: &str,
+        bytes: &[u8],
+        tagged: Option<Tagged<'_>>,
+        out: &mut Vec<u8>,
+    ) -> Result<(Decoded, Option<Anomaly>), SerdeError> {
+        let with_file = |Payload { is_json, anomaly }, layout| {
+            (Decoded { schema: None, is_json, layout }, anomaly)
+        };
+        let Some(tagged) = tagged else {
+            return Ok(with_file(local.codec.decode(bytes, out)?, Layout::Bare));
+        };
+        let mut writer = None;
+        if self.registry.is_some() {
+            writer = match self.look_up(topic, tagged.id)? {
+                Ok(codec) => Some(codec),
+                // The id is missing, so the record comes from another registry.
+                Err(SerdeError::Data(_)) => None,
+                Err(error) => return Err(error.clone()),
+            };
+        }
+
+        // Only an Avro payload can itself start with a zero byte.
+        let schema_type = local.codec.schema.schema_type();
+        let may_be_bare = schema_type == SchemaType::Avro && tagged.payload.len() < bytes.len();
+        if may_be_bare && local.codec.fits(bytes) {
+            if writer.into_iter().chain([&local.codec]).any(|codec| codec.fits(tagged.payload)) {
+                return Err(SerdeError::Data(
+                    "the first 5 bytes could be a schema id or data; use the registry for an id, \
+                     or bare:FILE for data"
+                        .into(),
+                ));
+            }
+            return Ok(with_file(local.codec.decode(bytes, out)?, Layout::Bare));
+        }
+
+        let named = local.names_message.then(|| named_payload(local, tagged)).transpose()?;
+        Ok(match (writer, named) {
+            (Some(writer), _) => decode_registered(writer, Some(schema_type), tagged, out)?,
+            (None, Some(payload)) => with_file(local.codec.decode(payload, out)?, Layout::Named),
+            (None, None) => with_file(decode_tagged(&local.codec, tagged, out)?, Layout::Tagged),
+        })
+    }
+
+    /// Returns the schema with this id, or why it is missing or invalid.
+    fn look_up(
+        &mut self,
+        topic: &str,
+        id: SchemaId,
+    ) -> Result<&Result<PayloadCodec, SerdeError>, SerdeError> {
         if self.topic != topic {
             self.switch_to(topic);
         }
-        let codec = match self.schemas.get(&id) {
-            Some(cached) => cached,
-            None => self.fetch(id)?,
-        };
-        let codec = codec.as_ref().map_err(SerdeError::clone)?;
-        let schema_type = codec.schema.schema_type();
-        if let Some(required) = required_type.filter(|required| *required != schema_type) {
-            return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
+        if !self.schemas.contains_key(&id) {
+            if let Some((error, retry_at)) = &self.outage
+                && Instant::now() < *retry_at
+            {
+                return Err(error.clone().into());
+            }
+            let started = Instant::now();
+            let fetched = self.fetch(id);
+            if let Err(SerdeError::Registry(error)) = &fetched {
+                let backoff = BACKOFF_MIN + started.elapsed() * BACKOFF_FACTOR;
+                self.outage = Some((error.clone(), Instant::now() + backoff));
+            }
+            fetched?;
         }
-
-        let Payload { is_json, anomaly } = decode_tagged(codec, tagged, out)
-            .map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
-        Ok(Some((Decoded { schema: Some((schema_type, id)), is_json }, anomaly)))
+        Ok(&self.schemas[&id])
     }
 
     /// Returns the JSON of an Avro object container, which brings its own schema. Returns `None`
@@ -206,7 +328,7 @@ impl Deserializer {
 
     /// Caches a schema, or the fact that it is missing or invalid. Other failures may pass, so they
     /// are not cached.
-    fn fetch(&mut self, id: SchemaId) -> Result<&Result<PayloadCodec, SerdeError>, SerdeError> {
+    fn fetch(&mut self, id: SchemaId) -> Result<(), SerdeError> {
         let registry = self
             .registry
             .as_ref()
@@ -236,8 +358,32 @@ impl Deserializer {
             self.schemas_count = 0;
         }
         self.schemas_count += 1;
-        Ok(self.schemas.entry(id).or_insert(codec))
+        self.schemas.insert(id, codec);
+        Ok(())
     }
+}
+
+/// Returns whether a key or a value names a schema, in its first bytes or in `header`.
+pub fn has_schema_id(bytes: &[u8], header: Option<&[u8]>) -> bool {
+    // A small big-endian number looks like id 0.
+    header.is_some()
+        || matches!(Tagged::read(bytes, None), Some(Tagged { id: SchemaId::Id(1..), .. }))
+}
+
+fn decode_registered(
+    codec: &PayloadCodec,
+    required_type: Option<SchemaType>,
+    tagged: Tagged<'_>,
+    out: &mut Vec<u8>,
+) -> Result<(Decoded, Option<Anomaly>), SerdeError> {
+    let id = tagged.id;
+    let schema_type = codec.schema.schema_type();
+    if let Some(required) = required_type.filter(|required| *required != schema_type) {
+        return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
+    }
+    let Payload { is_json, anomaly } = decode_tagged(codec, tagged, out)
+        .map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
+    Ok((Decoded { schema: Some((schema_type, id)), is_json, layout: Layout::Tagged }, anomaly))
 }
 
 /// Returns the error for a record that names no schema. It quotes the bytes where the id should be.
@@ -261,45 +407,40 @@ fn decode_tagged(
     codec.schema.decode_message(&indexes, tagged.payload, out).map(Payload::json)
 }
 
-/// Decodes with a schema file, skipping a schema id if there is one.
-fn decode_local(
-    local: &LocalSchema,
-    bytes: &[u8],
-    tagged: Option<Tagged<'_>>,
+/// Returns the payload, unless it is another message of the file than the named one.
+fn named_payload<'a>(local: &LocalSchema, mut tagged: Tagged<'a>) -> Result<&'a [u8], SerdeError> {
+    let schema = &local.codec.schema;
+    let indexes = tagged.take_indexes()?;
+    let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
+    // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's
+    // schema.
+    if schema.message_indexes() != Some(indexes)
+        && let Some(other) = schema.message_name(indexes)
+    {
+        return Err(SerdeError::Data(format!(
+            "the record holds message {other}; omit #MESSAGE to decode each record as its own type"
+        )));
+    }
+    Ok(tagged.payload)
+}
+
+/// Appends the schema id and the message indexes that `original` starts with, and the payload for
+/// `input`.
+fn encode_after_prefix(
+    codec: &PayloadCodec,
+    decoded: Decoded,
+    original: &[u8],
+    header: Option<&[u8]>,
+    input: &[u8],
     out: &mut Vec<u8>,
-) -> Result<Payload, SerdeError> {
-    let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
-
-    if local.names_message {
-        let schema = &local.codec.schema;
-        let indexes = tagged.take_indexes()?;
-        let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
-        // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's
-        // schema.
-        if schema.message_indexes() != Some(indexes)
-            && let Some(other) = schema.message_name(indexes)
-        {
-            return Err(SerdeError::Data(format!(
-                "the record holds message {other}; omit #MESSAGE to decode each record as its own \
-                 type"
-            )));
-        }
-        return Ok(local.codec.decode(tagged.payload, out)?);
+) -> Result<(), DataError> {
+    let tagged = Tagged::read(original, header).filter(|_| decoded.layout != Layout::Bare);
+    let Some(mut tagged) = tagged else { return codec.encode(input, Scalars::Typed, out) };
+    let is_protobuf = codec.schema.schema_type() == SchemaType::Protobuf;
+    let indexes = is_protobuf.then(|| tagged.take_indexes()).transpose()?;
+    out.extend_from_slice(&original[..original.len() - tagged.payload.len()]);
+    match indexes.filter(|_| decoded.layout != Layout::Named) {
+        Some(indexes) => codec.schema.encode_message(&indexes, input, out),
+        None => codec.encode(input, Scalars::Typed, out),
     }
-
-    // Only an Avro payload can itself start with a zero byte.
-    let may_be_bare =
-        local.codec.schema.schema_type() == SchemaType::Avro && tagged.payload.len() < bytes.len();
-    if may_be_bare && local.codec.fits(bytes) {
-        if local.codec.fits(tagged.payload) {
-            return Err(SerdeError::Data(
-                "the first 5 bytes could be a schema id or data; use the registry for an id, or \
-                 bare:FILE for data"
-                    .into(),
-            ));
-        }
-        return Ok(local.codec.decode(bytes, out)?);
-    }
-
-    Ok(decode_tagged(&local.codec, tagged, out)?)
 }

@@ -15,7 +15,7 @@ use std::fmt;
 
 use super::RegistryError;
 use crate::schema::{DataError, SchemaError};
-pub use deserializer::{Decoded, Decoding, Deserializer};
+pub use deserializer::{Decoded, Decoding, Deserializer, has_schema_id};
 pub use file::{FileSelector, LocalSchema, SchemaFile, ensure_registered};
 pub use prefix::SchemaId;
 pub use primitive::Primitive;

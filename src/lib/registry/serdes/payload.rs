@@ -117,3 +117,14 @@ impl PayloadCodec {
         }
     }
 }
+
+/// Describes an encoding error without quoting data. Map keys and unknown fields in the path are
+/// data too, so only a top-level field of the schema is named.
+pub(super) fn redact(error: &DataError, schema: Option<&Schema>) -> String {
+    let field = error.path.split(['.', '[']).next().unwrap_or_default();
+    if schema.is_some_and(|schema| schema.has_field(field)) {
+        format!("in field {field}: expected {}", error.expected)
+    } else {
+        format!("expected {}", error.expected)
+    }
+}

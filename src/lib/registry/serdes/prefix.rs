@@ -35,6 +35,7 @@ impl fmt::Display for SchemaId {
 }
 
 /// A key or a value with a schema id.
+#[derive(Clone, Copy)]
 pub(super) struct Tagged<'a> {
     pub id: SchemaId,
     pub payload: &'a [u8],

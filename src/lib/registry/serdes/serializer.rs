@@ -1,9 +1,9 @@
 //! Encodes keys or values with one schema.
 
-use super::payload::PayloadCodec;
+use super::payload::{PayloadCodec, redact};
 use super::{FileSelector, Primitive, SerdeError, ensure_registered, prefix, split_message};
 use crate::registry::{RegistryClient, Version};
-use crate::schema::{Scalars, Schema};
+use crate::schema::{DataError, Scalars, Schema};
 
 /// Encodes JSON as a key or a value.
 #[derive(Clone, Debug)]
@@ -96,6 +96,15 @@ impl Serializer {
         scalars: Scalars,
         out: &mut Vec<u8>,
     ) -> Result<(), SerdeError> {
+        Ok(self.append(json, scalars, out)?)
+    }
+
+    /// Like [`Serializer::encode`], with an error that quotes no data.
+    pub fn encode_redacted(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
+        self.append(json, Scalars::Typed, out).map_err(|error| redact(&error, self.schema()))
+    }
+
+    fn append(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
         let start = out.len();
         let encoded = match &self.0 {
             Encoding::Schema { prefix, codec } => {
@@ -107,7 +116,7 @@ impl Serializer {
         if encoded.is_err() {
             out.truncate(start);
         }
-        Ok(encoded?)
+        encoded
     }
 }
 

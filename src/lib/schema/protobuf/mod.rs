@@ -176,6 +176,19 @@ impl Schema {
         Some(found.full_name().to_owned())
     }
 
+    /// Appends the payload of the Protobuf message at `indexes`. An empty list means the first.
+    pub fn encode_message(
+        &self,
+        indexes: &[usize],
+        json: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        let schema = self
+            .downcast::<ProtobufSchema>()
+            .ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;
+        encode::encode(schema.types(), indexes, json, Scalars::Typed, out)
+    }
+
     /// Like [`Self::decode`], for the Protobuf message at `indexes`. An empty list means the first.
     pub fn decode_message(
         &self,

@@ -1,6 +1,8 @@
-//! Reads ranges of records, by offset, by time or backward from the end.
+//! Reads ranges of records, by offset, by time or backward from the end, and decodes, selects and
+//! reshapes them.
 
 pub mod backward_search;
 pub(crate) mod blocking;
+pub mod pipeline;
 pub mod range_reader;
 pub mod time_range;

@@ -1,12 +1,11 @@
 //! The arguments of `klog consume`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use klog::internal::records::escape::unescape;
 
-use super::bad_records::OnError;
 use crate::args::{self, Partitions};
+use crate::cmd::pipeline::PipelineArgs;
 
 #[derive(clap::Args)]
 pub struct ConsumeArgs {
@@ -19,7 +18,7 @@ pub struct ConsumeArgs {
     /// Treat topic names as regular expressions
     ///
     /// Each must match a whole name.
-    #[arg(short, long)]
+    #[arg(short, long, hide_short_help = true)]
     pub regex: bool,
     /// Only these partitions, e.g. 0,1,5-7
     #[arg(short, long, value_name = "N,…", value_parser = args::partitions)]
@@ -107,7 +106,7 @@ pub struct ConsumeArgs {
     /// Print the current value of each key, then exit
     ///
     /// Prints the last record of each key in each partition, unless it is a tombstone. Records
-    /// without a key are skipped. --grep and --jq apply after this selection. With an end in -o,
+    /// without a key are skipped. Filters apply after this selection. With an end in -o,
     /// only the records before that end count.
     #[arg(long)]
     pub last_per_key: bool,
@@ -127,30 +126,8 @@ pub struct ConsumeArgs {
     /// Exit at the current end of the partitions
     #[arg(short, long)]
     pub exit: bool,
-    /// Decode records: auto, avro, int64, FILE, …
-    ///
-    /// Write key=TYPE or value=TYPE to decode only that part (repeatable). Filters and formats see
-    /// the decoded record. See Deserializers below.
-    #[arg(short = 's', long, value_name = "TYPE")]
-    pub deserializer: Vec<String>,
-    /// On a bad record: fail (default), skip or raw
-    ///
-    /// 'fail' stops at a record that cannot be decoded or on which --jq fails, and does not commit
-    /// it. 'skip' leaves it out: -g commits it, and --share rejects it. 'raw' uses the stored bytes
-    /// of what cannot be decoded. Both count such records. An unreachable registry always fails.
-    #[arg(long, value_name = "ACTION", default_value = "fail", hide_default_value = true)]
-    #[arg(hide_short_help = true)]
-    pub on_error: OnError,
-    /// Look for .proto imports in DIR (repeatable)
-    #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
-    pub proto_path: Vec<PathBuf>,
-    /// Schema registry
-    ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file,
-    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
-    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
-    #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
-    pub registry: Option<String>,
+    #[command(flatten)]
+    pub pipeline: PipelineArgs,
     /// Print records with a format string
     #[arg(short, long)]
     pub format: Option<String>,
@@ -186,15 +163,11 @@ pub struct ConsumeArgs {
     pub key_delimiter: Option<Bytes>,
     /// Record delimiter [default: \n]
     #[arg(short = 'D', long, value_name = "DELIM", value_parser = unescape)]
+    #[arg(hide_short_help = true)]
     pub delimiter: Option<Bytes>,
     /// Print null keys and values (tombstones) as NULL
     #[arg(short = 'Z', long, hide_short_help = true)]
     pub null: bool,
-    /// Filter by key (k:), value (v:), header (h:NAME:)
-    ///
-    /// A leading ! negates the filter. If repeated, all filters must match.
-    #[arg(long, value_name = "FIELD:REGEX")]
-    pub grep: Vec<String>,
     /// Isolation level [default: committed]
     ///
     /// 'committed' (read_committed) hides the records of open and aborted transactions.
@@ -218,6 +191,7 @@ pub struct ConsumeArgs {
     /// default.api.timeout.ms plus this time. Searching the records that existed at the start is
     /// not idle time.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+    #[arg(hide_short_help = true)]
     pub timeout: Option<Duration>,
 }
 

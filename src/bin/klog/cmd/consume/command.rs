@@ -11,10 +11,11 @@ pub fn command() -> Subcommand {
              On a terminal, control characters in records are escaped and JSON is coloured \
              (unless NO_COLOR is set). Pipes and files get the bytes unchanged. If a schema \
              registry is known, records with a schema id are decoded for a terminal, and always \
-             for --grep, --jq and CSV. --grep alone does not change what a pipe gets.\n\n\
+             for filters, --jq and CSV. A filter does not change what a pipe gets.\n\n\
              Deserializers (-s):\nauto         any format from the registry, if there is a schema \
              id\navro         require this format; also protobuf, json-schema\n\
-             FILE         a local .avsc, .proto[#MESSAGE] or .json schema\n\
+             FILE         a local .avsc, .proto[#MESSAGE] or .json schema, unless the registry has the \
+             record's own\n\
              int64        a big-endian number; also int16, int32, float, double\n\
              uuid         a UUID, as text or 16 bytes\n\
              PACK         a kcat pack string such as '>q', of < > b B h H i I q Q c s $\n\
@@ -82,6 +83,10 @@ pub fn command() -> Subcommand {
                 "Print all records with partition, offset and key, then exit",
             ),
             ("klog consume orders -o @-1h:end -J", "Print the last hour as JSON lines"),
+            (
+                "klog consume orders -e --where '.value.total > 10' -K =",
+                "Print the key and value of each large order",
+            ),
             (
                 "klog consume orders --tail 10",
                 "Print the ten newest records across all partitions, then wait for more",

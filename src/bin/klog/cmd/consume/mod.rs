@@ -9,10 +9,8 @@
 
 mod args;
 mod backlog;
-pub mod bad_records;
 mod command;
 mod committer;
-pub mod decoding;
 mod emit;
 mod exec;
 mod follow;

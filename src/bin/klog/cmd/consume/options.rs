@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use klog::client::ClientError;
 use klog::internal::records::csv_output::CsvCells;
-use klog::internal::records::filter::RecordFilter;
-use klog::internal::records::jq::JqFilter;
-use klog::internal::records::jsonl::Embed;
-use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_range};
+use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_offsets};
 use klog::internal::records::output::OutputFormat;
 use klog::internal::records::terminal::Rendering;
 use klog::internal::records::time::now_ms;
+use klog::internal::registry::serdes::Decoding;
+use klog::internal::tools::read::pipeline::{
+    Decodings, Expression, Need, Needs, Nesting, Pipeline, Presentation,
+};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};
-use super::bad_records::{OnError, ProblemCounts};
-use super::decoding::DecodingOptions;
 use super::subscription::Subscription;
 use crate::args::{patterns, unique};
+use crate::cmd::bad_records::ProblemCounts;
 use crate::context::Context;
 use crate::error::Failure;
 
@@ -48,20 +48,14 @@ pub struct Options {
     pub layout: Layout,
     pub csv_cells: CsvCells,
     pub rendering: Rendering,
-    /// Whether JSON values are nested in the envelope of `-J` and `--jq`.
-    pub embed: Embed,
-    pub jq: Option<JqFilter>,
-    pub grep: Vec<RecordFilter>,
+    pub pipeline: Pipeline,
+    pub jq: Option<Expression>,
     pub timeout: Option<Duration>,
     pub merges_by_time: bool,
     /// The group whose committed offsets are the start.
     pub backlog: Option<String>,
     /// Whether to print transaction markers.
     pub control: bool,
-    /// Whether to print internal records without decoding them.
-    pub raw: bool,
-    pub decoding: Option<DecodingOptions>,
-    pub on_error: OnError,
     pub problem_counts: ProblemCounts,
     /// The client properties that flags set.
     pub properties: Vec<(&'static str, String)>,
@@ -107,12 +101,18 @@ impl Options {
             )
         };
 
-        let embeds_value = args.value.map_or(args.jq.is_some(), |value| value == ValueType::Json);
         let layout = layout(args, ctx.out.json)?;
-        let jq = args.jq.as_deref().map(JqFilter::parse).transpose()?;
-        let grep =
-            args.grep.iter().map(|filter| RecordFilter::parse(filter)).collect::<Result<_, _>>()?;
-        let decoding = DecodingOptions::new(args, jq.as_ref(), ctx)?;
+        let mut pipeline = args.pipeline.parse()?;
+        let jq = args.jq.as_deref().map(|code| Expression::parse("--jq", code, pipeline.on_error));
+        let jq = jq.transpose()?;
+        if args.raw {
+            let decodings = &mut pipeline.decodings;
+            decodings.raw_internal = true;
+            decodings.key.get_or_insert(Decoding::Raw);
+            decodings.value.get_or_insert(Decoding::Raw);
+        }
+        pipeline.output = presentation(args, &layout, jq.as_ref(), &pipeline.decodings);
+        args.pipeline.find_registry(&mut pipeline, ctx)?;
         Ok(Options {
             topics,
             subscription,
@@ -128,23 +128,19 @@ impl Options {
             layout,
             csv_cells: if args.exact_cells { CsvCells::Exact } else { CsvCells::Spreadsheet },
             rendering: rendering(),
-            embed: if embeds_value { Embed::Value } else { Embed::Nothing },
+            pipeline,
             jq,
-            grep,
             timeout: args.timeout,
             merges_by_time: args.order == Some(Order::Time),
             backlog: args.backlog.clone(),
             control: args.control,
-            raw: args.raw,
-            decoding,
-            on_error: args.on_error,
             problem_counts: ProblemCounts::new(ctx.out),
         })
     }
 
-    /// Returns whether `--grep` or `--jq` selects the records.
+    /// Returns whether a filter or `--jq` selects the records.
     pub fn is_search(&self) -> bool {
-        !self.grep.is_empty() || self.jq.is_some()
+        !self.pipeline.selection.is_empty() || self.jq.is_some()
     }
 }
 
@@ -156,23 +152,52 @@ fn first_offset(args: &ConsumeArgs, range: OffsetRange) -> u64 {
     }
 }
 
+/// Returns what the output needs of a selected record. Without `-s`, `--jq` or CSV, only a terminal
+/// gets it decoded.
+fn presentation(
+    args: &ConsumeArgs,
+    layout: &Layout,
+    jq: Option<&Expression>,
+    decodings: &Decodings,
+) -> Presentation {
+    let format_has = |parts: &[&str]| {
+        args.format.as_ref().is_some_and(|format| parts.iter().any(|part| format.contains(part)))
+    };
+    // A command or a share group must not get a record whose decoding failed with a warning.
+    let is_displayed = std::io::stdout().is_terminal()
+        && args.exec.is_none()
+        && args.share.is_none()
+        && !format_has(&["{hex}", "{base64}", "%K", "%V", "%S", "%R"]);
+    let printed = |decoding: &Option<Decoding>| {
+        if is_displayed && decoding.is_none() { Need::Displayed } else { Need::Optional }
+    };
+    let key = printed(&decodings.key);
+    let value = printed(&decodings.value);
+    let is_structured = jq.is_some() || matches!(layout, Layout::Json | Layout::Csv);
+    let needs = match jq {
+        Some(jq) if jq.needs().key == Need::Unused || jq.may_select_by_key() => jq.needs(),
+        Some(jq) => jq.needs().max(Needs { key, value: Need::Unused }),
+        None if matches!(layout, Layout::Csv) => Needs { key, value: Need::Read },
+        None if is_structured || args.key_delimiter.is_some() || format_has(&["%k", "%K"]) => {
+            Needs { key, value }
+        }
+        None => Needs { key: Need::Unused, value },
+    };
+    let nesting = match (args.value, jq) {
+        (Some(ValueType::Text), _) => Nesting::Never,
+        (Some(ValueType::Json), _) | (None, Some(_)) => Nesting::Always,
+        (None, None) => Nesting::Decoded,
+    };
+    Presentation { needs, nesting, quotes_line_breaks: !is_structured }
+}
+
 fn exits(args: &ConsumeArgs) -> bool {
     args.exit || args.last_per_key || args.backlog.is_some()
 }
 
-/// Combines `-o` and `-e`. kcat spells a time range as two flags: `-o s@START -o e@END`.
+/// Combines `-o` and `-e`.
 fn range(args: &ConsumeArgs) -> Result<OffsetRange, Failure> {
-    let (ends, starts): (Vec<&str>, Vec<&str>) =
-        args.offset.iter().map(String::as_str).partition(|text| text.starts_with("e@"));
-    let range = match (&starts[..], &ends[..]) {
-        ([], []) => OffsetRange { from: None, to: None },
-        ([start], []) => parse_offset(start)?,
-        ([] | [_], [end]) => parse_offset(&format!("{}:{}", starts.concat(), &end[1..]))?,
-        _ => {
-            return Err(Failure::usage("the offset is given more than once")
-                .hint("write a range as -o FROM:TO"));
-        }
-    };
+    let range = parse_offsets(&args.offset, now_ms())?;
     if args.group.is_none() && range.from == Some(OffsetExpr::Stored) {
         return Err(
             Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP")
@@ -183,14 +208,6 @@ fn range(args: &ConsumeArgs) -> Result<OffsetRange, Failure> {
             .hint("add -e to read up to the current end of the log"));
     }
     Ok(OffsetRange { to: range.to.or(exits(args).then_some(OffsetExpr::End)), ..range })
-}
-
-/// Parses a position or range, and accepts kcat's `s@TIME` for `@TIME`.
-pub fn parse_offset(text: &str) -> Result<OffsetRange, Failure> {
-    Ok(parse_range(
-        text.strip_prefix('s').filter(|rest| rest.starts_with('@')).unwrap_or(text),
-        now_ms(),
-    )?)
 }
 
 fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
@@ -206,7 +223,16 @@ fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
     let starts = first_given(&[("-o", !args.offset.is_empty()), ("--tail", args.tail.is_some())]);
     let last_per_key = args.last_per_key.then_some("--last-per-key");
     let backlog = args.backlog.is_some().then_some("--backlog");
+    let partitioner = args.pipeline.partitioner.map(|_| "--partitioner");
+    let names_partitions = first_given(&[("-p", args.partitions.is_some())]).or(joins);
+    let names_topics = first_given(&[
+        ("-r", args.regex),
+        ("several topics", args.from.len() + args.topic.len() > 1),
+        ("all topics of a group", args.from.len() + args.topic.len() == 0),
+    ]);
     let conflicts = [
+        (partitioner, names_partitions, "both choose the partitions"),
+        (partitioner, names_topics, "it chooses a partition of one topic"),
         (backlog, joins, "it reads without joining a group"),
         (backlog, starts, "both set the start offset"),
         (last_per_key, joins, "it must read all records of a partition, and commits nothing"),

@@ -1,20 +1,19 @@
-//! Filters, decodes and formats records.
+//! Runs records through the pipeline, and formats the selected ones.
 
 use std::collections::BTreeSet;
 
 use klog::client::{ConsumerRecord, Fetched};
-use klog::internal::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use klog::internal::records::csv_output::CsvWriter;
-use klog::internal::records::internal::DecodedRecord;
-use klog::internal::records::jq::JqFilter;
-use klog::internal::records::jsonl::{self, Embed};
+use klog::internal::records::jq::JqResult;
+use klog::internal::records::jsonl;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::records::terminal::Rendering;
+use klog::internal::tools::read::pipeline::{
+    OnError, PipelineError, ProblemKind, Selected, Worker,
+};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
-use super::bad_records::{OnError, Problem, ProblemKind, check_readable, jq_failure};
-use super::decoding::{DecodingOptions, RecordDecoder};
 use super::options::{Layout, Options};
 use crate::error::Failure;
 
@@ -24,7 +23,7 @@ pub struct Printer<'a> {
     has_filter: bool,
     /// Whether records are neither filtered nor decoded.
     is_direct: bool,
-    decoder: Option<Box<RecordDecoder<'a>>>,
+    worker: Box<Worker>,
     pub csv: CsvWriter,
     first_offset: u64,
     times: TimeFilter,
@@ -35,42 +34,42 @@ pub struct Printer<'a> {
     pub printed: u64,
     /// Why the last record could not be formatted. No record may be printed after it.
     pub error: Option<Failure>,
-    /// The problems of the last record that was decoded or filtered.
-    problems: Vec<Problem>,
 }
 
 impl<'a> Printer<'a> {
     pub fn new(options: &'a Options, with_header: bool) -> Printer<'a> {
-        let may_skip = options.on_error == OnError::Skip && options.decoding.is_some();
-        let has_filter = options.is_search() || may_skip;
-        let decoder =
-            options.decoding.as_ref().map(|decoding| Box::new(RecordDecoder::new(decoding)));
-        let is_direct = !has_filter && decoder.is_none();
+        let decodes = options.pipeline.decodes();
+        let has_filter =
+            options.is_search() || (decodes && options.pipeline.on_error == OnError::Skip);
         Printer {
             options,
             has_filter,
-            is_direct,
-            decoder,
+            is_direct: !has_filter && !decodes,
+            worker: Box::new(options.pipeline.worker()),
             csv: CsvWriter::new(with_header, options.csv_cells, options.rendering),
             first_offset: options.first_offset,
             times: options.times,
             resumed: BTreeSet::new(),
             printed: 0,
             error: None,
-            problems: Vec::new(),
         }
     }
 
     /// Returns whether formatting is expensive, and does not depend on earlier records.
     pub fn can_format_in_parallel(&self) -> bool {
-        let is_expensive = self.options.jq.is_some() || self.decoder.is_some();
+        let Options { jq, pipeline, .. } = self.options;
+        let decodings = &pipeline.decodings;
+        let has_deserializer =
+            decodings.registry.is_some() || decodings.key.is_some() || decodings.value.is_some();
+        let is_expensive = jq.is_some()
+            || !pipeline.selection.conditions.is_empty()
+            || (has_deserializer && pipeline.decodes());
         let is_independent = match &self.options.layout {
             Layout::Plain { .. } | Layout::Json => true,
             Layout::Format(format) => !format.shows_index(),
             Layout::Csv => false,
         };
-        let may_warn = self.options.decoding.as_ref().is_some_and(DecodingOptions::may_warn);
-        is_expensive && is_independent && !may_warn
+        is_expensive && is_independent
     }
 
     /// Returns a printer for [`Printer::print_uncounted`], if [`Printer::can_format_in_parallel`].
@@ -130,14 +129,13 @@ impl<'a> Printer<'a> {
     }
 
     fn view_matches(&mut self, view: &RecordView<'_>) -> bool {
-        let result = self.filter_decoded(view, |printer, view, embed, _| {
-            let Some(jq) = &printer.options.jq else { return Ok(true) };
-            let results = jq.run(view, embed).map_err(|reason| jq_failure(view, reason))?;
-            Ok(!results.is_empty())
+        let options = self.options;
+        let result = self.worker.process(view, |mut selected| {
+            Ok(run_jq(options, &mut selected)?.is_none_or(|results| !results.is_empty()))
         });
-        // A record on which decoding or the expression fails is kept, so that printing it reports
+        // A record on which decoding or an expression fails is kept, so that printing it reports
         // the error. Printing also counts the problems of a record that is kept.
-        let is_kept = result.unwrap_or(true);
+        let is_kept = !matches!(result, Ok(None | Some(false)));
         if !is_kept {
             self.count_problems();
         }
@@ -154,189 +152,48 @@ impl<'a> Printer<'a> {
     /// Like [`Printer::print_view`], but does not count the record's problems. Use it for a record
     /// that the run may never reach.
     pub fn print_uncounted(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> bool {
-        let written = self.filter_decoded(view, |printer, view, embed, decoded| {
-            printer.write(buffer, view, embed, decoded)
+        let Printer { options, worker, csv, .. } = self;
+        let start = buffer.len();
+        let view = RecordView { index: self.printed, ..*view };
+        let processed = worker.process(&view, |mut selected| {
+            Ok(match run_jq(options, &mut selected)? {
+                Some(results) => write_results(buffer, options, csv, &selected.view, &results),
+                None => write_record(buffer, options, csv, &selected).map(|()| true),
+            })
         });
-        match written {
-            Ok(false) => return false,
-            Ok(true) => self.printed += 1,
-            Err(failure) => self.error = Some(failure),
+        match processed {
+            Ok(None | Some(Ok(false))) => return false,
+            Ok(Some(Ok(true))) => self.printed += 1,
+            Ok(Some(Err(failure))) => {
+                buffer.truncate(start);
+                if options.pipeline.on_error == OnError::Skip {
+                    worker.skip(failure.message);
+                    return false;
+                }
+                self.error = Some(failure);
+            }
+            Err(error) => self.error = Some(error.into()),
         }
         true
     }
 
     /// Returns whether the last record had a problem that is counted.
     pub fn has_problems(&self) -> bool {
-        !self.problems.is_empty()
+        !self.worker.problems().is_empty()
     }
 
     /// Returns whether `--on-error` skipped the last record.
     pub fn has_skipped(&self) -> bool {
-        self.problems.iter().any(|problem| problem.kind == ProblemKind::Skipped)
+        self.worker.problems().iter().any(|problem| problem.kind == ProblemKind::Skipped)
     }
 
     #[inline]
     fn count_problems(&self) {
-        if self.has_problems() {
-            self.options.problem_counts.add(&self.problems);
-        }
-    }
-
-    /// Calls `f` like [`Printer::with_decoded`], if the record passes `--grep`. Returns false if it
-    /// does not, or if `--on-error` skips it.
-    fn filter_decoded(
-        &mut self,
-        view: &RecordView<'_>,
-        f: impl FnOnce(
-            &mut Self,
-            &RecordView<'_>,
-            Embed,
-            Option<&DecodedRecord>,
-        ) -> Result<bool, Failure>,
-    ) -> Result<bool, Failure> {
-        self.problems.clear();
-        let options = self.options;
-        let prints_stored = options.decoding.as_ref().is_some_and(DecodingOptions::only_selects);
-        let stored = view;
-        let result = self.with_decoded(stored, |printer, view, embed, decoded| {
-            if !printer.passes_grep(view) {
-                return Ok(false);
-            }
-            if let Some(jq) = &options.jq {
-                check_readable(jq, view, options.on_error, &mut printer.problems)?;
-            }
-            if prints_stored && decoded.is_none() {
-                let stored = RecordView { index: view.index, ..*stored };
-                return f(printer, &stored, options.embed, None);
-            }
-            f(printer, view, embed, decoded)
-        })?;
-        match result {
-            Some(Err(failure)) if self.options.on_error == OnError::Skip => {
-                self.problems
-                    .push(Problem { kind: ProblemKind::Skipped, message: failure.message });
-                Ok(false)
-            }
-            Some(result) => result,
-            None => Ok(false),
-        }
-    }
-
-    fn passes_grep(&self, view: &RecordView<'_>) -> bool {
-        self.options.grep.iter().all(|grep| grep.matches(view))
-    }
-
-    /// Returns false if `--jq` has no result for the record.
-    fn write(
-        &mut self,
-        buffer: &mut Vec<u8>,
-        view: &RecordView<'_>,
-        embed: Embed,
-        decoded: Option<&DecodedRecord>,
-    ) -> Result<bool, Failure> {
-        let start = buffer.len();
-        let rendering = self.options.rendering;
-        if let Some(jq) = &self.options.jq {
-            let written = self.write_results(buffer, view, jq, embed);
-            if written.is_err() {
-                buffer.truncate(start);
-            }
-            return written;
-        }
-
-        match (&self.options.layout, decoded) {
-            (Layout::Plain { end, null, .. }, Some(decoded)) => write_plain(
-                buffer,
-                rendering,
-                None,
-                Some(decoded.line().as_bytes()),
-                None,
-                end,
-                null,
-            ),
-            (Layout::Plain { key, end, null }, None) => {
-                write_plain(buffer, rendering, view.key, view.value, key.as_deref(), end, null)
-            }
-            (Layout::Format(format), _) => {
-                format.check_sizes(view)?;
-                format.write(buffer, view);
-            }
-            (Layout::Json, _) => {
-                jsonl::write(buffer, view, embed);
-                rendering.rewrite(buffer, start);
-            }
-            (Layout::Csv, _) => self.csv.write_record(buffer, view),
-        }
-        Ok(true)
-    }
-
-    fn write_results(
-        &mut self,
-        buffer: &mut Vec<u8>,
-        view: &RecordView<'_>,
-        jq: &JqFilter,
-        embed: Embed,
-    ) -> Result<bool, Failure> {
-        let failed = |reason| jq_failure(view, reason);
-        let results = jq.run(view, embed).map_err(failed)?;
-        for result in &results {
-            match &self.options.layout {
-                Layout::Csv => {
-                    let hint = "name the columns, as in --jq '.value | {id, total}'";
-                    self.csv
-                        .write_json(buffer, result.json())
-                        .map_err(|reason| failed(reason).hint(hint))?;
-                }
-                Layout::Plain { end, .. } => {
-                    self.options.rendering.write(buffer, &result.text());
-                    buffer.extend_from_slice(end);
-                }
-                Layout::Json | Layout::Format(_) => {
-                    self.options.rendering.write(buffer, result.json());
-                    buffer.push(b'\n');
-                }
-            }
-        }
-        Ok(!results.is_empty())
-    }
-
-    /// Calls `f` with the decoded record and the parts of it that are nested as JSON. Fails if a
-    /// deserializer does, and returns `None` if `--on-error` skips the record instead.
-    fn with_decoded<T>(
-        &mut self,
-        view: &RecordView<'_>,
-        f: impl FnOnce(&mut Self, &RecordView<'_>, Embed, Option<&DecodedRecord>) -> T,
-    ) -> Result<Option<T>, Failure> {
-        let view = RecordView { index: self.printed, ..*view };
-        let internal = !self.options.raw && (view.batch.control || is_internal(view.topic));
-        match if internal { DecodedRecord::of(&view) } else { None } {
-            Some(decoded) => {
-                let value = decoded.value.as_ref().map(String::as_bytes);
-                Ok(Some(f(
-                    self,
-                    &RecordView { key: Some(decoded.key.as_bytes()), value, ..view },
-                    Embed::Both,
-                    Some(&decoded),
-                )))
-            }
-            None => {
-                let embed = self.options.embed;
-                let decoder =
-                    if internal || view.batch.control { None } else { self.decoder.take() };
-                let Some(mut decoder) = decoder else {
-                    return Ok(Some(f(self, &view, embed, None)));
-                };
-                let result = decoder.decode(&view, embed, |view, embed| f(self, view, embed, None));
-                // A failure to decode comes first, because it is the cause of any other problem.
-                self.problems.splice(..0, decoder.problems.drain(..));
-                self.decoder = Some(decoder);
-                result
-            }
-        }
+        self.options.problem_counts.add(self.worker.problems());
     }
 
     fn decodes_internal(&self, tp: &TopicPartition, control: bool) -> bool {
-        !self.options.raw && (control || is_internal(tp.topic.as_str()))
+        self.options.pipeline.decodings.is_internal(tp.topic.as_str(), control)
     }
 
     fn with_view<T>(
@@ -349,8 +206,73 @@ impl<'a> Printer<'a> {
     }
 }
 
-fn is_internal(topic: &str) -> bool {
-    topic == GROUPS_TOPIC || topic == TRANSACTIONS_TOPIC
+/// Returns the results of `--jq`, if it is given.
+fn run_jq(
+    options: &Options,
+    selected: &mut Selected<'_>,
+) -> Result<Option<Vec<JqResult>>, PipelineError> {
+    let Some(jq) = &options.jq else { return Ok(None) };
+    let Selected { view, embed, problems, .. } = selected;
+    jq.evaluate(view, problems, |filter| filter.run(view, *embed)).map(Some)
+}
+
+fn write_record(
+    buffer: &mut Vec<u8>,
+    options: &Options,
+    csv: &mut CsvWriter,
+    selected: &Selected<'_>,
+) -> Result<(), Failure> {
+    let view = &selected.view;
+    let rendering = options.rendering;
+    match (&options.layout, selected.internal) {
+        (Layout::Plain { end, null, .. }, Some(internal)) => {
+            write_plain(buffer, rendering, None, Some(internal.line().as_bytes()), None, end, null);
+        }
+        (Layout::Plain { key, end, null }, None) => {
+            write_plain(buffer, rendering, view.key, view.value, key.as_deref(), end, null);
+        }
+        (Layout::Format(format), _) => {
+            format.check_sizes(view)?;
+            format.write(buffer, view);
+        }
+        (Layout::Json, _) => {
+            let start = buffer.len();
+            jsonl::write(buffer, view, selected.embed);
+            rendering.rewrite(buffer, start);
+        }
+        (Layout::Csv, _) => csv.write_record(buffer, view),
+    }
+    Ok(())
+}
+
+/// Returns false if there are no results.
+fn write_results(
+    buffer: &mut Vec<u8>,
+    options: &Options,
+    csv: &mut CsvWriter,
+    view: &RecordView<'_>,
+    results: &[JqResult],
+) -> Result<bool, Failure> {
+    for result in results {
+        match &options.layout {
+            Layout::Csv => csv.write_json(buffer, result.json()).map_err(|reason| {
+                let RecordView { topic, partition, offset, .. } = view;
+                let message =
+                    format!("--jq failed at {topic}-{partition}, offset {offset}: {reason}");
+                Failure::failed("jq_failed", message)
+                    .hint("name the columns, as in --jq '.value | {id, total}'")
+            })?,
+            Layout::Plain { end, .. } => {
+                options.rendering.write(buffer, &result.text());
+                buffer.extend_from_slice(end);
+            }
+            Layout::Json | Layout::Format(_) => {
+                options.rendering.write(buffer, result.json());
+                buffer.push(b'\n');
+            }
+        }
+    }
+    Ok(!results.is_empty())
 }
 
 #[inline]

@@ -16,6 +16,7 @@ use super::poll::Poller;
 use super::sink::Sink;
 use super::tail::TailSearch;
 use super::{last_per_key, selection, share};
+use crate::cmd::pipeline::narrow;
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::session::{self, CommandProperties, Session};
@@ -43,6 +44,11 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         DeadLetters::check_topic(topic, &options.subscription)?;
     }
     let session = connect(&options, &mode, dead_letter.is_some(), ctx)?;
+    if let [topic] = &options.topics[..]
+        && let Some(partition) = narrow(&mut options.pipeline, &session, topic)?
+    {
+        options.partitions = Some([partition].into());
+    }
     let dead_letters = match dead_letter.zip(mode.group()) {
         Some((topic, group)) => Some(DeadLetters::open(&session, topic, group)?),
         None => None,

@@ -141,7 +141,7 @@ pub fn command() -> Subcommand {
                 "Copy exactly once; a later run copies only new records",
             ),
             (
-                "klog topic copy orders large --jq '.value.total > 100'",
+                "klog topic copy orders large --where '.value.total > 100'",
                 "Copy only the records that match",
             ),
         ])
@@ -160,7 +160,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(Failure::usage("cannot copy a topic to itself").into());
     }
 
-    let filter = Filter::new(&args.filter, ctx)?;
+    let mut filter = Filter::new(&args.filter, ctx)?;
     if txn.is_some() && filter.has_relative_time {
         let failure = Failure::usage(
             "cannot use a relative time with --txn: a later run would select different records",
@@ -169,6 +169,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 
     let session = connect(client_config(ctx)?)?;
+    crate::cmd::pipeline::narrow(&mut filter.pipeline, &session, from.as_str())?;
     let endpoint = session.endpoint();
     let params = CopyParams {
         from: &from,

@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::copy::SourceWaitArgs;
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
+use crate::cmd::pipeline::narrow;
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
@@ -30,6 +31,7 @@ struct RedriveArgs {
     to: Option<String>,
     /// Only these partitions, e.g. 0,1,5-7
     #[arg(short, long, value_name = "N,…", value_parser = args::partitions)]
+    #[arg(conflicts_with = "partitioner")]
     partitions: Option<Partitions>,
     #[command(flatten)]
     filter: FilterArgs,
@@ -153,13 +155,15 @@ pub fn command() -> Subcommand {
 
 fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let filter = Filter::new(&args.filter, ctx)?;
+    let mut filter = Filter::new(&args.filter, ctx)?;
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let topic = name(&args.topic)?;
     let to = args.to.as_deref().map(name).transpose()?;
 
     let session = connect(ctx)?;
-    let tps = session.partitions(topic.as_str(), args.partitions.as_ref())?;
+    let only = narrow(&mut filter.pipeline, &session, topic.as_str())?;
+    let partitions = only.map(|partition| Partitions::from([partition])).or(args.partitions);
+    let tps = session.partitions(topic.as_str(), partitions.as_ref())?;
     let timeout = args.wait.timeout();
     let wait = log_end::wait_until_readable(&session.client, &tps, filter.range.to, timeout, &out);
     if let Some((_, error)) = session.block_on(wait)?.pop_first() {
@@ -169,7 +173,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let params = RedriveParams {
         topic: topic.clone(),
         to,
-        partitions: args.partitions,
+        partitions,
         range: filter.range,
         ends: None,
         again: args.again,

@@ -15,12 +15,12 @@ mod target;
 use std::collections::BTreeSet;
 
 use crate::client::TopicInfo;
+use crate::records::binary_headers::number;
 use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
 use crate::tools::read::blocking::{read_fetches, read_records};
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
-pub use headers::binary_number;
 pub(crate) use headers::{ErrorHeaders, is_error_header};
 use ledger::OffsetSet;
 use newer_state::{LetterId, NewerState};
@@ -134,7 +134,7 @@ fn recorded_partition(
     let Some(header) = errors.partition else {
         return Ok(None);
     };
-    let Some(number) = headers::number(header).and_then(|number| i32::try_from(number).ok()) else {
+    let Some(number) = number(header).and_then(|number| i32::try_from(number).ok()) else {
         return Err(cannot_redrive(format!(
             "its original partition '{}' is not a number",
             excerpt(header)

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 
 use super::headers::ErrorHeaders;
-use super::headers::number;
 use super::read_records;
 use crate::client::Isolation;
 use crate::client::NewRecord;
+use crate::records::binary_headers::number;
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, TopicPartition};

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{ControlFlow, Range};
 
-use super::headers::{ErrorHeaders, Framework, is_error_header, number};
+use super::headers::{ErrorHeaders, Framework, is_error_header};
 use super::{is_reserved, missing_original, read_fetches};
 use crate::client::{Consumer, ConsumerRecord, Header, Isolation, NewRecord, TimestampType};
+use crate::records::binary_headers::number;
 use crate::tools::admin::topic_config::{try_describe, value_in};
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::{Endpoint, Reporter, ToolError};

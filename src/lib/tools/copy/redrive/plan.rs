@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::headers::{ErrorHeaders, number};
+use super::headers::ErrorHeaders;
 use super::ledger::{Ledger, OffsetSet};
 use super::newer_state::{LetterId, NewerState};
 use super::originals::{Contents, Originals};
@@ -14,6 +14,7 @@ use super::{
 use crate::client::{
     ClientError, ConsumerRecord, ErrorCode, Fetched, Isolation, NewRecord, TopicInfo,
 };
+use crate::records::binary_headers::number;
 use crate::records::filter::Predicate;
 use crate::records::record::{HeaderView, RecordView};
 use crate::records::text::{count_of, excerpt};

@@ -1,10 +1,11 @@
 //! Validates the flags of `klog consume --share`.
 
-use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::records::offset_expr::{OffsetExpr, parse_offsets};
+use klog::internal::records::time::now_ms;
 
 use crate::args::ConnectionArgs;
 use crate::cmd::consume::args::ConsumeArgs;
-use crate::cmd::consume::options::{Options, parse_offset};
+use crate::cmd::consume::options::Options;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
 
@@ -34,14 +35,16 @@ impl ShareOptions {
             ("tail", args.tail.is_some(), "the broker selects the records"),
             ("order", args.order.is_some(), "the broker selects the records"),
             ("control", args.control, "share groups do not deliver transaction markers"),
-            (
-                "grep",
-                !args.grep.is_empty(),
-                "records that do not match would be lost to the whole group",
-            ),
         ];
         if let Some((flag, _, reason)) = conflicts.into_iter().find(|(_, is_given, _)| *is_given) {
             return Err(Failure::usage(format!("cannot use --{flag} with --share: {reason}")));
+        }
+
+        if let Some((flag, _)) = args.pipeline.filters().first() {
+            return Err(Failure::usage(format!(
+                "cannot use {flag} with --share: records that do not match would be lost to the \
+                 whole group"
+            )));
         }
 
         if args.isolation.is_some() || connection.property("isolation.level").is_some() {
@@ -55,9 +58,8 @@ impl ShareOptions {
         }
 
         let is_unsupported = |text: &&String| {
-            text.starts_with("e@")
-                || parse_offset(text)
-                    .is_ok_and(|range| range.to.is_some() || range.from == Some(OffsetExpr::Stored))
+            parse_offsets(std::slice::from_ref(*text), now_ms())
+                .is_ok_and(|range| range.to.is_some() || range.from == Some(OffsetExpr::Stored))
         };
         if let Some(text) = args.offset.iter().find(is_unsupported) {
             return Err(Failure::usage(format!(

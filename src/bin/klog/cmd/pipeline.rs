@@ -1,0 +1,225 @@
+//! The flags with which every subcommand that reads records decodes and selects them.
+
+use std::path::PathBuf;
+
+use klog::client::Partitioner;
+use klog::internal::records::filter::RecordFilter;
+use klog::internal::registry::serdes::{Decoding, FileSelector};
+use klog::internal::schema::SchemaType;
+use klog::internal::tools::read::pipeline::{
+    Decodings, Expression, KeyFilter, Need, OnError, Pipeline, Sample, Selection,
+};
+
+use crate::args;
+use crate::context::Context;
+use crate::error::Failure;
+use crate::session::{Session, registry};
+
+const ACTIONS: &[(&str, OnError)] =
+    &[("fail", OnError::Fail), ("skip", OnError::Skip), ("raw", OnError::Raw)];
+/// The partitioners that hash the key.
+const PARTITIONERS: &[(&str, Partitioner)] = &[
+    ("murmur2", Partitioner::Murmur2),
+    ("consistent", Partitioner::Consistent),
+    ("consistent_random", Partitioner::ConsistentRandom),
+    ("fnv1a", Partitioner::Fnv1a),
+];
+
+#[derive(Clone, Default, clap::Args)]
+pub struct PipelineArgs {
+    /// Only records for which a jq expression is true
+    ///
+    /// Its input has .key, .value, .headers, .topic, .partition, .offset and .timestamp, as in
+    /// --where '.value.total > 10'. A record is selected if a result is neither false nor null, and
+    /// it is never changed. If repeated, all must be true.
+    #[arg(long = "where", value_name = "EXPR")]
+    pub conditions: Vec<String>,
+    /// Only records with exactly this key
+    ///
+    /// The key is compared as it is decoded, so a binary number needs -s key=TYPE. All partitions
+    /// are searched, unless --partitioner is given.
+    #[arg(long, allow_negative_numbers = true)]
+    pub key: Option<String>,
+    /// With --key, read only that key's partition
+    ///
+    /// Name the producer's partitioner: Java uses murmur2, librdkafka consistent_random and sarama
+    /// fnv1a. Records from before the topic last gained partitions may be in another one.
+    #[arg(long, value_name = "NAME", requires = "key", hide_short_help = true)]
+    #[arg(value_parser = args::choice(PARTITIONERS))]
+    pub partitioner: Option<Partitioner>,
+    /// Filter by key (k:), value (v:), header (h:NAME:)
+    ///
+    /// A leading ! negates the filter. If repeated, all filters must match.
+    #[arg(long, value_name = "FIELD:REGEX")]
+    pub grep: Vec<String>,
+    /// Only this share of the keys, e.g. 1%
+    ///
+    /// A hash of the key decides, so a key keeps all of its records, and every run and topic gets
+    /// the same keys. Records without a key are sampled one by one.
+    #[arg(long, value_name = "PERCENT", hide_short_help = true)]
+    pub sample: Option<String>,
+    /// Decode records: auto, avro, int64, FILE, …
+    ///
+    /// Write key=TYPE or value=TYPE to choose for only that part (repeatable). By default, a part
+    /// that is needed is decoded with the schema that it names. 'klog consume --help' lists the
+    /// deserializers.
+    #[arg(short = 's', long, value_name = "TYPE")]
+    pub deserializer: Vec<String>,
+    /// On a bad record: fail (default), skip or raw
+    ///
+    /// 'fail' stops at a record that cannot be decoded or on which an expression fails, and does
+    /// not commit it. 'skip' leaves it out, and is the default of 'klog browse'. 'raw' uses the
+    /// stored bytes of what cannot be decoded. An unreachable registry always fails.
+    #[arg(long, value_name = "ACTION", value_parser = args::choice(ACTIONS))]
+    #[arg(hide_short_help = true)]
+    pub on_error: Option<OnError>,
+    /// Look for .proto imports in DIR (repeatable)
+    #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
+    pub proto_path: Vec<PathBuf>,
+    /// Schema registry
+    ///
+    /// Defaults to the first of: schema.registry.url in -X or the -F file,
+    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
+    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
+    #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
+    pub registry: Option<String>,
+}
+
+impl PipelineArgs {
+    /// Validates the flags. Once the pipeline is complete, call [`PipelineArgs::find_registry`].
+    pub fn parse(&self) -> Result<Pipeline, Failure> {
+        let on_error = self.on_error.unwrap_or_default();
+        let decodings = parse_decodings(&self.deserializer, &self.proto_path)?;
+        let key = match (&self.key, self.partitioner) {
+            (None, _) => None,
+            (Some(key), None) => Some(KeyFilter::new(key)),
+            (Some(key), Some(partitioner)) => {
+                Some(KeyFilter::partitioned(key, partitioner, decodings.key.as_ref())?)
+            }
+        };
+        let grep = self.grep.iter().map(|filter| RecordFilter::parse(filter));
+        let conditions =
+            self.conditions.iter().map(|code| Expression::parse("--where", code, on_error));
+        let selection = Selection {
+            key,
+            sample: self.sample.as_deref().map(Sample::parse).transpose()?,
+            grep: grep.collect::<Result<_, _>>()?,
+            conditions: conditions.collect::<Result<_, _>>()?,
+        };
+        Ok(Pipeline { decodings, selection, on_error, ..Pipeline::default() })
+    }
+
+    /// Gives the pipeline the known registry, if one of its stages can use it.
+    pub fn find_registry(&self, pipeline: &mut Pipeline, ctx: &Context) -> anyhow::Result<()> {
+        let mut strongest = Need::Unused;
+        let mut is_required = false;
+        let mut may_be_containers = false;
+        for (decoding, need) in pipeline.decodings.in_use(pipeline.needs()) {
+            match decoding {
+                Some(Decoding::Primitive(_) | Decoding::Raw) => continue,
+                // Avro containers bring their own schema.
+                Some(Decoding::Registered(SchemaType::Avro)) => may_be_containers = true,
+                Some(Decoding::Auto | Decoding::Registered(_)) => is_required = true,
+                Some(Decoding::Local(_)) | None => {}
+            }
+            strongest = strongest.max(need);
+        }
+
+        let url = self.registry.as_deref();
+        pipeline.decodings.registry = match strongest {
+            Need::Unused => None,
+            _ if is_required && !may_be_containers => Some(registry::require(ctx, url)?),
+            Need::Displayed => registry::find(ctx, url).unwrap_or_else(|error| {
+                ctx.out.warn(format!("records are not decoded: {error:#}"));
+                None
+            }),
+            Need::Optional | Need::Passed | Need::Read | Need::Parsed => registry::find(ctx, url)?,
+        };
+        Ok(())
+    }
+
+    /// Returns the flags that select records, with their values.
+    pub fn filters(&self) -> Vec<(&'static str, &str)> {
+        let partitioner = self.partitioner.map(|chosen| name_of(PARTITIONERS, chosen));
+        let mut flags = Vec::new();
+        flags.extend(self.conditions.iter().map(|code| ("--where", code.as_str())));
+        flags.extend(self.key.as_deref().map(|key| ("--key", key)));
+        flags.extend(partitioner.map(|name| ("--partitioner", name)));
+        flags.extend(self.grep.iter().map(|filter| ("--grep", filter.as_str())));
+        flags.extend(self.sample.as_deref().map(|share| ("--sample", share)));
+        flags
+    }
+}
+
+/// Applies `--partitioner`, and returns the only partition of the topic that needs to be read.
+pub fn narrow(
+    pipeline: &mut Pipeline,
+    session: &Session,
+    topic: &str,
+) -> anyhow::Result<Option<i32>> {
+    if !pipeline.selection.key.as_ref().is_some_and(KeyFilter::has_partitioner) {
+        return Ok(None);
+    }
+    let partitions_count = session.partitions(topic, None)?.len();
+    Ok(pipeline.narrow(partitions_count))
+}
+
+/// Parses the values of `-s`. `key=` and `value=` override a value without a prefix.
+fn parse_decodings(arguments: &[String], proto_path: &[PathBuf]) -> Result<Decodings, Failure> {
+    let mut decodings = Decodings::default();
+    let mut both = None;
+    for argument in arguments {
+        let (slot, name) = match argument.split_once('=') {
+            Some(("key", name)) => (&mut decodings.key, name),
+            Some(("value", name)) => (&mut decodings.value, name),
+            Some(("headers", "auto")) => {
+                decodings.known_headers = true;
+                continue;
+            }
+            _ if ["header:", "header=", "headers="].iter().any(|p| argument.starts_with(p)) => {
+                decodings.headers.push(parse_header(argument)?);
+                continue;
+            }
+            _ => (&mut both, argument.as_str()),
+        };
+        let decoding = match FileSelector::parse(name, proto_path) {
+            Some(file) => Decoding::Local(file.load()?),
+            None => Decoding::parse(name).map_err(|error| {
+                Failure::usage(error.to_string())
+                    .hint("a schema file must end in .avsc, .proto or .json, or start with ./")
+            })?,
+        };
+        let earlier = slot.replace(decoding);
+        if earlier.is_some() {
+            return Err(Failure::usage(format!("-s {argument} conflicts with an earlier -s"))
+                .hint("use -s key=TYPE -s value=TYPE"));
+        }
+    }
+
+    // Topics with a value schema often have plain keys.
+    let key = match &both {
+        Some(Decoding::Auto | Decoding::Registered(_)) => Some(Decoding::Auto),
+        Some(Decoding::Raw | Decoding::Primitive(_)) => both.clone(),
+        Some(Decoding::Local(_)) | None => None,
+    };
+    Ok(Decodings { key: decodings.key.or(key), value: decodings.value.or(both), ..decodings })
+}
+
+/// Parses `header:NAME=TYPE`.
+fn parse_header(argument: &str) -> Result<(String, Decoding), Failure> {
+    let parts = argument.strip_prefix("header:").and_then(|rest| rest.rsplit_once('='));
+    match parts.map(|(name, decoding)| (name, Decoding::parse(decoding))) {
+        Some((name, Ok(decoding @ (Decoding::Primitive(_) | Decoding::Raw)))) => {
+            Ok((name.to_owned(), decoding))
+        }
+        Some(_) | None => Err(Failure::usage(format!("invalid -s '{argument}'")).hint(
+            "use -s headers=auto for Spring Kafka's headers, or -s header:NAME=TYPE with a number \
+             type, uuid or a pack string",
+        )),
+    }
+}
+
+fn name_of<T: PartialEq>(choices: &[(&'static str, T)], chosen: T) -> &'static str {
+    let found = choices.iter().find(|(_, value)| *value == chosen);
+    found.expect("the value was parsed from these choices").0
+}

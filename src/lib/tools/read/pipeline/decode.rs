@@ -1,0 +1,437 @@
+//! Decodes each part of a record at most once, when a stage first needs it.
+
+use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind, at};
+use super::needs::{Need, Needs};
+use crate::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::records::binary_headers::binary_number;
+use crate::records::internal::DecodedRecord;
+use crate::records::jsonl::Embed;
+use crate::records::record::{HeaderView, RecordView};
+use crate::registry::RegistryClient;
+use crate::registry::serdes::{
+    Decoded, Decoding, Deserializer, RecordPart, SerdeError, has_schema_id,
+};
+use crate::schema::AnomalyKind;
+
+/// The deserializers of a pipeline.
+#[derive(Clone, Debug, Default)]
+pub struct Decodings {
+    /// The user's choice for keys. Without one, a key is decoded with the schema that it names if a
+    /// stage needs it.
+    pub key: Option<Decoding>,
+    /// The same for values.
+    pub value: Option<Decoding>,
+    /// The deserializers of the headers with these names.
+    pub headers: Vec<(String, Decoding)>,
+    /// Whether the binary numbers in well-known headers become decimal.
+    pub known_headers: bool,
+    /// Whether transaction markers and the records of internal topics keep their stored bytes.
+    pub raw_internal: bool,
+    /// Where schema ids are looked up.
+    pub registry: Option<RegistryClient>,
+}
+
+/// Which values are nested in a record's envelope, if they are valid JSON.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Nesting {
+    /// None.
+    Never,
+    /// Those that a deserializer has turned into JSON.
+    Decoded,
+    /// Also those that are stored as JSON.
+    #[default]
+    Always,
+}
+
+impl Decodings {
+    /// Returns the decodings that change nothing.
+    pub fn raw() -> Decodings {
+        let raw = Some(Decoding::Raw);
+        Decodings { key: raw.clone(), value: raw, raw_internal: true, ..Decodings::default() }
+    }
+
+    /// Returns the deserializer and the effective need of each part that `needs` has decoded.
+    pub fn in_use(&self, needs: Needs) -> impl Iterator<Item = (Option<&Decoding>, Need)> {
+        let parts = [(self.key.as_ref(), needs.key), (self.value.as_ref(), needs.value)];
+        parts
+            .into_iter()
+            .map(|(decoding, need)| (decoding, Choice::of(decoding).adjust(need)))
+            .filter(|(_, need)| *need != Need::Unused)
+    }
+
+    /// Returns whether this is a record that is decoded whatever the deserializers are.
+    #[inline]
+    pub fn is_internal(&self, topic: &str, is_control: bool) -> bool {
+        !self.raw_internal && (is_control || is_internal_topic(topic))
+    }
+
+    pub(super) fn apply_to(&self, needs: Needs) -> bool {
+        self.in_use(needs).next().is_some() || self.known_headers || !self.headers.is_empty()
+    }
+}
+
+/// How the deserializer of a part was chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Choice {
+    Automatic,
+    Raw,
+    Explicit,
+}
+
+impl Choice {
+    fn of(decoding: Option<&Decoding>) -> Choice {
+        match decoding {
+            None => Choice::Automatic,
+            Some(Decoding::Raw) => Choice::Raw,
+            Some(_) => Choice::Explicit,
+        }
+    }
+
+    #[inline]
+    fn adjust(self, need: Need) -> Need {
+        match (self, need) {
+            (Choice::Raw, _) | (Choice::Automatic, Need::Optional) => Need::Unused,
+            (Choice::Explicit, Need::Optional | Need::Passed) => Need::Read,
+            (Choice::Automatic | Choice::Explicit, need) => need,
+        }
+    }
+}
+
+/// Decodes the current record into buffers that it reuses.
+#[derive(Debug)]
+pub(super) struct Decoder {
+    pub key: PartDecoder,
+    pub value: PartDecoder,
+    pub policy: Policy,
+    headers: Vec<(String, Deserializer)>,
+    known_headers: bool,
+    /// The decoded value of each header, or `None` for its stored bytes. Empty if no header is ever
+    /// decoded.
+    header_texts: Vec<Option<Vec<u8>>>,
+    raw_internal: bool,
+    internal: Option<DecodedRecord>,
+    /// Whether the current record is an application's, to which the deserializers apply.
+    is_user_record: bool,
+}
+
+/// Decides what a failure means.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Policy {
+    on_error: OnError,
+    has_registry: bool,
+    /// Whether the record is edited and encoded again. Messages then must not quote it, and it must
+    /// match its schema exactly, because the edit would not see the rest.
+    pub edits: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct PartDecoder {
+    pub part: RecordPart,
+    choice: Choice,
+    pub deserializer: Deserializer,
+    buffer: Vec<u8>,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Pending,
+    Stored,
+    /// `buffer` has the text.
+    Decoded(Decoded),
+    Failed(SerdeError),
+}
+
+impl Decoder {
+    pub fn new(decodings: &Decodings, on_error: OnError, edits: bool) -> Decoder {
+        let part_decoder = |part, decoding: &Option<Decoding>| PartDecoder {
+            part,
+            choice: Choice::of(decoding.as_ref()),
+            deserializer: Deserializer::new(
+                part,
+                decoding.clone().unwrap_or(Decoding::Auto),
+                decodings.registry.clone(),
+            ),
+            buffer: Vec::new(),
+            state: State::Pending,
+        };
+        let headers = decodings.headers.iter().map(|(name, decoding)| {
+            (name.clone(), Deserializer::new(RecordPart::Value, decoding.clone(), None))
+        });
+        Decoder {
+            key: part_decoder(RecordPart::Key, &decodings.key),
+            value: part_decoder(RecordPart::Value, &decodings.value),
+            policy: Policy { on_error, has_registry: decodings.registry.is_some(), edits },
+            headers: headers.collect(),
+            known_headers: decodings.known_headers,
+            header_texts: Vec::new(),
+            raw_internal: decodings.raw_internal,
+            internal: None,
+            is_user_record: true,
+        }
+    }
+
+    /// Makes `record` the current one.
+    #[inline]
+    pub fn start(
+        &mut self,
+        record: &RecordView<'_>,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        self.key.state = State::Pending;
+        self.value.state = State::Pending;
+        self.header_texts.clear();
+        let is_internal =
+            !self.raw_internal && (record.batch.control || is_internal_topic(record.topic));
+        self.internal = if is_internal { DecodedRecord::of(record) } else { None };
+        self.is_user_record = !is_internal && !record.batch.control;
+        if self.known_headers || !self.headers.is_empty() {
+            self.decode_headers(record, problems)?;
+        }
+        Ok(())
+    }
+
+    /// Decodes the parts that a stage needs.
+    #[inline]
+    pub fn require(
+        &mut self,
+        record: &RecordView<'_>,
+        needs: Needs,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        for (decoder, need) in [(&mut self.key, needs.key), (&mut self.value, needs.value)] {
+            let need = decoder.choice.adjust(need);
+            if need != Need::Unused && self.is_user_record {
+                decoder.require(record, need, self.policy, problems)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the record as a stage with these needs sees it, after [`Decoder::require`].
+    /// `headers` must be empty, and may receive the decoded headers.
+    #[inline]
+    pub fn view<'v, 'r: 'v>(
+        &'r self,
+        record: &RecordView<'r>,
+        needs: Needs,
+        nesting: Nesting,
+        headers: &'v mut Vec<HeaderView<'r>>,
+    ) -> (RecordView<'v>, Embed) {
+        let mut view: RecordView<'v> = *record;
+        if let Some(internal) = &self.internal {
+            view.key = Some(internal.key.as_bytes());
+            view.value = internal.value.as_ref().map(String::as_bytes);
+            return (view, Embed::Both);
+        }
+        if !self.header_texts.is_empty() {
+            for (header, text) in record.headers.iter().zip(&self.header_texts) {
+                let value = text.as_deref().or(header.value);
+                headers.push(HeaderView { name: header.name, value });
+            }
+            view.headers = headers;
+        }
+
+        let [key, value] = self.decoded(needs);
+        if key.is_some() {
+            view.key = Some(&self.key.buffer);
+        }
+        if value.is_some() {
+            view.value = Some(&self.value.buffer);
+        }
+        let nests_value = match value {
+            Some(decoded) => decoded.is_json && nesting != Nesting::Never,
+            None => nesting == Nesting::Always,
+        };
+        let embed = match (key.is_some_and(|decoded| decoded.is_json), nests_value) {
+            (false, false) => Embed::Nothing,
+            (false, true) => Embed::Value,
+            (true, false) => Embed::Key,
+            (true, true) => Embed::Both,
+        };
+        (view, embed)
+    }
+
+    /// Returns how the key and the value in the view for these needs were decoded.
+    #[inline]
+    pub fn decoded(&self, needs: Needs) -> [Option<Decoded>; 2] {
+        [self.key.decoded(needs.key), self.value.decoded(needs.value)]
+    }
+
+    pub fn internal(&self) -> Option<&DecodedRecord> {
+        self.internal.as_ref()
+    }
+
+    /// Turns the decoded strings that have a line break into JSON.
+    pub fn quote_line_breaks(&mut self) {
+        for PartDecoder { state, buffer, .. } in [&mut self.key, &mut self.value] {
+            if let State::Decoded(decoded) = state
+                && decoded.is_schema_string()
+                && memchr::memchr2(b'\n', b'\r', buffer).is_some()
+            {
+                *buffer = json_string(&String::from_utf8_lossy(buffer));
+                decoded.is_json = true;
+            }
+        }
+    }
+
+    fn decode_headers(
+        &mut self,
+        record: &RecordView<'_>,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        for header in record.headers {
+            let named = self.headers.iter_mut().rfind(|(name, _)| name.as_bytes() == header.name);
+            let Some(((name, deserializer), bytes)) = named.zip(header.value) else {
+                let number = if self.known_headers { binary_number(header) } else { None };
+                self.header_texts.push(number.map(|number| number.to_string().into_bytes()));
+                continue;
+            };
+            let mut text = Vec::new();
+            match deserializer.decode(record.topic, bytes, None, &mut text) {
+                Ok(decoded) => self.header_texts.push(decoded.map(|_| text)),
+                Err(error) => {
+                    let error = self.policy.error(&format!("header '{name}'"), record, &error);
+                    self.policy.use_stored_or_fail(error, problems)?;
+                    self.header_texts.push(None);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PartDecoder {
+    #[inline]
+    fn decoded(&self, need: Need) -> Option<Decoded> {
+        match &self.state {
+            State::Decoded(decoded) if self.choice.adjust(need) != Need::Unused => Some(*decoded),
+            State::Pending | State::Stored | State::Decoded(_) | State::Failed(_) => None,
+        }
+    }
+
+    /// Returns whether the part names a schema, and the user has not said how to read it.
+    pub fn may_have_schema(&self, record: &RecordView<'_>) -> bool {
+        self.deserializer.is_auto()
+            && stored(self.part, record)
+                .is_some_and(|bytes| has_schema_id(bytes, schema_header(self.part, record)))
+    }
+
+    fn require(
+        &mut self,
+        record: &RecordView<'_>,
+        need: Need,
+        policy: Policy,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        let part = self.part;
+        if matches!(self.state, State::Pending) {
+            self.state = self.decode(record, policy, problems);
+        }
+        let error = match &self.state {
+            State::Failed(error) => policy.error(&format!("the {part}"), record, error),
+            State::Stored
+                if need == Need::Parsed && !policy.has_registry && self.may_have_schema(record) =>
+            {
+                let message = format!(
+                    "cannot decode the {part}{}: it has a schema id, but no schema registry is \
+                     configured",
+                    at(record)
+                );
+                PipelineError { kind: PipelineErrorKind::UnknownSchema, message }
+            }
+            State::Pending | State::Stored | State::Decoded(_) => return Ok(()),
+        };
+        if need == Need::Displayed {
+            problems.push(Problem { kind: ProblemKind::ShownAsStored, message: error.message });
+            return Ok(());
+        }
+        if need == Need::Passed && error.kind.is_bad_record() {
+            return Ok(());
+        }
+        policy.use_stored_or_fail(error, problems)
+    }
+
+    fn decode(
+        &mut self,
+        record: &RecordView<'_>,
+        policy: Policy,
+        problems: &mut Vec<Problem>,
+    ) -> State {
+        let part = self.part;
+        let Some(bytes) = stored(part, record) else { return State::Stored };
+        let header = schema_header(part, record);
+        self.buffer.clear();
+        match self.deserializer.decode_lenient(record.topic, bytes, header, &mut self.buffer) {
+            Ok(None) => State::Stored,
+            Ok(Some((decoded, None))) => State::Decoded(decoded),
+            Ok(Some((decoded, Some(anomaly)))) => {
+                let description = decoded.describe(&anomaly);
+                if policy.edits {
+                    return State::Failed(SerdeError::Data(description));
+                }
+                let kind = match anomaly.kind {
+                    AnomalyKind::WireType => ProblemKind::WireType,
+                    AnomalyKind::TrailingBytes => ProblemKind::TrailingBytes,
+                };
+                let message = format!("the {part}{}: {description}", at(record));
+                problems.push(Problem { kind, message });
+                State::Decoded(decoded)
+            }
+            Err(error) => State::Failed(error),
+        }
+    }
+}
+
+impl Policy {
+    #[cold]
+    fn error(self, what: &str, record: &RecordView<'_>, error: &SerdeError) -> PipelineError {
+        let mut reason = error.to_string();
+        let kind = match error {
+            SerdeError::Registry(error) => PipelineErrorKind::Registry(error.clone()),
+            SerdeError::Schema(_) if !self.has_registry => {
+                return PipelineError { kind: PipelineErrorKind::NoRegistry, message: reason };
+            }
+            SerdeError::Schema(_) => PipelineErrorKind::InvalidSchema,
+            SerdeError::Data(_) if self.edits => {
+                reason = "it does not match its schema, or the registry lacks that schema".into();
+                PipelineErrorKind::Unmappable
+            }
+            SerdeError::Data(_) => PipelineErrorKind::Undecodable,
+        };
+        PipelineError { kind, message: format!("cannot decode {what}{}: {reason}", at(record)) }
+    }
+
+    fn use_stored_or_fail(
+        self,
+        error: PipelineError,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        if self.on_error != OnError::Raw || !error.kind.is_bad_record() {
+            return Err(error);
+        }
+        problems.push(Problem { kind: ProblemKind::NotDecoded, message: error.message });
+        Ok(())
+    }
+}
+
+pub(super) fn stored<'a>(part: RecordPart, record: &RecordView<'a>) -> Option<&'a [u8]> {
+    match part {
+        RecordPart::Key => record.key,
+        RecordPart::Value => record.value,
+    }
+}
+
+/// Returns the value of the header that names the schema of a part.
+pub(super) fn schema_header<'a>(part: RecordPart, record: &RecordView<'a>) -> Option<&'a [u8]> {
+    record.headers.iter().rfind(|header| header.name == part.header().as_bytes())?.value
+}
+
+pub(super) fn json_string(text: &str) -> Vec<u8> {
+    serde_json::Value::from(text).to_string().into_bytes()
+}
+
+#[inline]
+fn is_internal_topic(topic: &str) -> bool {
+    topic == GROUPS_TOPIC || topic == TRANSACTIONS_TOPIC
+}

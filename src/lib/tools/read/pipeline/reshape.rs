@@ -1,0 +1,197 @@
+//! Edits a record with an expression, and encodes the edited parts again.
+//!
+//! A map often masks personal data. So a record that it cannot edit is never passed on, and no
+//! message quotes a record.
+
+use std::borrow::Cow;
+
+use super::decode::{Decoder, Nesting, PartDecoder, json_string, schema_header, stored};
+use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, at};
+use super::expression::Expression;
+use super::needs::{Need, Needs};
+use crate::records::jq::{Edit, EditedRecord};
+use crate::records::record::{InputHeader, InputRecord, RecordView};
+use crate::registry::serdes::{Decoded, RecordPart, Serializer};
+use crate::tools::ToolError;
+
+/// An edit of each record, and the schemas of the results.
+#[derive(Clone, Debug)]
+pub struct Map {
+    expression: Expression,
+    /// Encodes every key. Without it, an edited key is encoded as it was.
+    pub key_schema: Option<Serializer>,
+    /// The same for values.
+    pub value_schema: Option<Serializer>,
+}
+
+/// The key or the value of the record that is edited.
+struct Source<'a, 'r> {
+    record: &'a RecordView<'r>,
+    decoder: &'a PartDecoder,
+    /// What the expression saw.
+    text: Option<&'a [u8]>,
+    decoded: Option<Decoded>,
+    /// The schema that replaces its own.
+    target: Option<&'a Serializer>,
+}
+
+impl Map {
+    /// Compiles the expression.
+    pub fn parse(code: &str) -> Result<Map, ToolError> {
+        let expression = Expression::parse("--map", code, OnError::Fail)?;
+        Ok(Map { expression, key_schema: None, value_schema: None })
+    }
+
+    pub(super) fn needs(&self) -> Needs {
+        let need = |is_converted| if is_converted { Need::Parsed } else { Need::Unused };
+        let converted = Needs {
+            key: need(self.key_schema.is_some()),
+            value: need(self.value_schema.is_some()),
+        };
+        self.expression.needs().max(converted)
+    }
+
+    pub(super) fn apply<'r>(
+        &self,
+        record: &RecordView<'r>,
+        decoder: &mut Decoder,
+        problems: &mut Vec<Problem>,
+    ) -> Result<Vec<InputRecord<'r>>, PipelineError> {
+        let needs = self.needs();
+        decoder.require(record, needs, problems)?;
+        let decoder = &*decoder;
+        let mut decoded_headers = Vec::new();
+        let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut decoded_headers);
+        // Headers are not encoded again, so the expression gets their stored bytes.
+        let view = RecordView { headers: record.headers, ..view };
+        let edits = self
+            .expression
+            .evaluate(record, problems, |filter| filter.edit(&view, embed))
+            .map_err(|error| PipelineError { kind: PipelineErrorKind::Unmappable, ..error })?;
+
+        let [decoded_key, decoded_value] = decoder.decoded(needs);
+        let key = Source {
+            record,
+            decoder: &decoder.key,
+            text: view.key,
+            decoded: decoded_key,
+            target: self.key_schema.as_ref(),
+        };
+        let value = Source {
+            record,
+            decoder: &decoder.value,
+            text: view.value,
+            decoded: decoded_value,
+            target: self.value_schema.as_ref(),
+        };
+        edits.into_iter().map(|edit| build(record, edit, &key, &value)).collect()
+    }
+}
+
+/// Returns a record as it is stored.
+pub(super) fn unchanged<'r>(record: &RecordView<'r>) -> InputRecord<'r> {
+    InputRecord {
+        topic: None,
+        partition: Some(record.partition),
+        timestamp: Some(record.timestamp).filter(|ms| *ms >= 0),
+        key: record.key.map(Cow::Borrowed),
+        value: record.value.map(Cow::Borrowed),
+        headers: Vec::from_iter(
+            record
+                .headers
+                .iter()
+                .map(|header| (Cow::Borrowed(header.name), header.value.map(Cow::Borrowed))),
+        ),
+    }
+}
+
+fn build<'r>(
+    record: &RecordView<'r>,
+    edit: EditedRecord,
+    key: &Source<'_, 'r>,
+    value: &Source<'_, 'r>,
+) -> Result<InputRecord<'r>, PipelineError> {
+    let mut built = unchanged(record);
+    if let Some(headers) = edit.headers {
+        let owned = headers.into_iter().map(|(name, value)| (name.into(), value.map(Cow::Owned)));
+        built.headers = owned.collect();
+    }
+    built.timestamp = edit.timestamp.or(built.timestamp);
+    built.key = key.encode(edit.key, &mut built.headers)?;
+    built.value = value.encode(edit.value, &mut built.headers)?;
+    if built.key.as_deref() != record.key {
+        built.partition = None;
+    }
+    Ok(built)
+}
+
+impl<'r> Source<'_, 'r> {
+    /// Returns the bytes to write, and makes the schema id in `headers` agree with them.
+    fn encode(
+        &self,
+        edit: Edit,
+        headers: &mut Vec<InputHeader<'r>>,
+    ) -> Result<Option<Cow<'r, [u8]>>, PipelineError> {
+        let part = self.decoder.part;
+        let input = match edit {
+            Edit::Null => return Ok(None),
+            Edit::Bytes(bytes) => return Ok(Some(bytes.into())),
+            Edit::Unchanged => match self.target.and(self.text) {
+                Some(text) => text.to_vec(),
+                None => {
+                    self.keep_schema_header(headers);
+                    return Ok(stored(part, self.record).map(Cow::Borrowed));
+                }
+            },
+            Edit::Text(text) if self.needs_quotes(&text) => json_string(&text),
+            Edit::Text(text) => text.into_bytes(),
+            Edit::Json(json) => json,
+        };
+
+        let mut bytes = Vec::new();
+        let encoded = match (self.target, self.decoded.zip(stored(part, self.record))) {
+            (Some(target), _) => {
+                // Deserializers would prefer the header to the new id.
+                headers.retain(|(name, _)| !is_schema_header(part, name));
+                target.encode_redacted(&input, &mut bytes)
+            }
+            (None, Some((decoded, original))) => {
+                self.keep_schema_header(headers);
+                let header = schema_header(part, self.record);
+                self.decoder.deserializer.encode_like(decoded, original, header, &input, &mut bytes)
+            }
+            (None, None) => return Ok(Some(input.into())),
+        };
+        encoded.map_err(|reason| PipelineError {
+            kind: PipelineErrorKind::Unmappable,
+            message: format!("cannot encode the edited {part}{}: {reason}", at(self.record)),
+        })?;
+        Ok(Some(bytes.into()))
+    }
+
+    /// Returns whether a string must become JSON for its encoder. If a deserializer returned a JSON
+    /// string, the expression saw it with its quotes.
+    fn needs_quotes(&self, text: &str) -> bool {
+        let has_schema = match self.target {
+            Some(target) => target.schema().is_some(),
+            None => self.decoded.is_some_and(|decoded| decoded.has_schema()),
+        };
+        let was_quoted = self.decoded.is_some_and(|decoded| decoded.is_json)
+            && self.text.is_some_and(|text| text.starts_with(b"\""));
+        has_schema && !(was_quoted && serde_json::from_str::<String>(text).is_ok())
+    }
+
+    /// Restores the header without which the part cannot be decoded, if the expression dropped it.
+    fn keep_schema_header(&self, headers: &mut Vec<InputHeader<'r>>) {
+        let part = self.decoder.part;
+        if let Some(id) = schema_header(part, self.record)
+            && !headers.iter().any(|(name, _)| is_schema_header(part, name))
+        {
+            headers.push((part.header().as_bytes().into(), Some(id.into())));
+        }
+    }
+}
+
+fn is_schema_header(part: RecordPart, name: &[u8]) -> bool {
+    name == part.header().as_bytes()
+}
