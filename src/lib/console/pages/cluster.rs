@@ -100,7 +100,7 @@ pub fn nodes(console: &Console, topology: &Topology) -> Vec<Value> {
                 || state.hidden.contains(&id.get())
                 || state.delays.contains_key(&id.get())
         });
-        let controllable = process.filter(|_| console.controls_nodes());
+        let controllable = if console.controls_nodes() { process } else { None };
         let actions = controllable.map(|state| {
             [
                 (if state.is_alive() { "kill" } else { "start" }, true),
