@@ -500,6 +500,7 @@ pub mod tests {
             ((*name).to_owned(), sample)
         };
         Sample {
+            unreachable: Vec::new(),
             at: Duration::from_secs(seconds),
             groups_at: Duration::from_secs(seconds),
             controller: Some(id(2)),
