@@ -284,3 +284,36 @@ fn last_per_key_survives_compaction_during_its_second_pass() {
     stdout.read_to_string(&mut output).unwrap();
     check_live_keys(reader, &output);
 }
+
+#[test]
+fn last_per_key_reports_an_earlier_state_that_compaction_has_removed() {
+    let node = node_with_old_values();
+    let keys =
+        |end: &str| klog(&node, &["consume", "t", "--last-per-key", "-f%k\n", "-o", end], b"");
+    let newest: i64 = run(&node, "consume t -e -o -1 -f %T", "").parse().unwrap();
+    let ends = [format!(":@{}", newest + 1), format!(":{KEYS}")];
+    for end in &ends {
+        let output = keys(end);
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(output.stdout.lines().count(), KEYS);
+    }
+
+    overwrite_and_compact(&node);
+    for end in &ends {
+        let output = keys(end);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains("keys may be missing"), "{stderr}");
+        assert_eq!(output.status.code(), Some(1));
+    }
+    // A time after all records selects the current state.
+    let output = keys(":@2100-01-01");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(output.stdout.lines().count(), KEYS - 1);
+}
+
+#[test]
+fn last_per_key_does_not_take_transaction_markers_for_compaction() {
+    let node = Node::start();
+    run(&node, "produce t -K= --txn import --txn-every 1", "a=1\nb=1\na=2\n");
+    check(&node, &["consume", "t", "--last-per-key", "-K=", "-o", ":4"], "a=1\nb=1\n");
+}

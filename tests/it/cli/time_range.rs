@@ -64,16 +64,35 @@ fn late_records_are_printed_and_early_ones_are_not() {
 }
 
 #[test]
-fn the_search_for_late_records_ends_after_100_000_newer_ones() {
+fn a_late_record_is_found_behind_any_number_of_newer_ones() {
     let node = node_with([1], &[]);
-    for (key, hour, count) in [("h9", 9, 100_000), ("h2", 2, 1), ("h9", 9, 100_001), ("h3", 3, 1)] {
+    for (key, hour, count) in [("h9", 9, 150_000), ("h3", 3, 1), ("h9", 9, 1)] {
         ok(
             &node,
             &["produce", "t", "-k", key, "--allow-expired", "--timestamp", &ms(hour).to_string()],
             &b"\n".repeat(count),
         );
     }
-    check_keys(&node, &["-o", &range(0, 5)], "h1 h2 ");
+    let range = range(0, 5);
+    for flags in [&[][..], &["--order", "time"], &["--last-per-key"]] {
+        check_keys(&node, &[&["-o", &range], flags].concat(), "h1 h3 ");
+    }
+    ok(&node, &["topic", "create", "u", "-c", "retention.ms=-1"], b"");
+    ok(&node, &["topic", "copy", "t", "u", "-o", &range], b"");
+    check(&node, &["consume", "u", "-e", "-f", "%k "], "h1 h3 ");
+    let console = Console::start(&node);
+    let body = console.get(&format!("/topics/t/export?format=csv&from=@{}&to=@{}", ms(0), ms(5)));
+    assert_eq!(["h1", "h3", "h9"].map(|key| body.contains(key)), [true, true, false], "{body}");
+}
+
+#[test]
+fn a_range_waits_for_an_open_transaction_after_a_newer_record() {
+    let node = node_with([1, 9], &[]);
+    let (child, stdin) = open_transaction(&node, "t", "open");
+    let output = klog(&node, &["consume", "t", "--timeout", "100ms", "-o", &range(0, 5)], b"");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    drop(stdin);
+    assert_eq!(wait_for_exit(child).0, Some(0));
 }
 
 #[test]

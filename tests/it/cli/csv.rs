@@ -1,0 +1,30 @@
+//! The columns of a CSV export. `scripts/cli/output.txt` covers the cells.
+
+use crate::support::Node;
+use crate::support::cli::{klog, ok_words};
+use crate::support::console::Console;
+
+#[test]
+fn the_console_exports_the_same_table() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "{\"a\":\"+49\"}\n{\"b\":\"=1\"}\n");
+    let console = Console::start(&node);
+    for (format, table) in [("csv", "a,b\n+49,\n,'=1\n"), ("exact.csv", "a,b\n+49,\n,=1\n")] {
+        let body = console.get(&format!("/topics/t/export?format={format}&in=jq&q=.value"));
+        assert!(body.contains(table), "{body}");
+    }
+}
+
+#[test]
+fn a_field_that_comes_after_the_header_stops_a_group_before_its_record() {
+    let node = Node::start();
+    for value in ["{\"a\":1}\n", "{\"b\":2}\n"] {
+        ok_words(&node, "produce t", value);
+    }
+    let words = "consume t -e -g g -X max.partition.fetch.bytes=1 --output csv --jq .value";
+    let output = klog(&node, &Vec::from_iter(words.split(' ')), b"");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("field 'b' is not among the columns"), "{stderr}");
+    assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"a\n1\n"[..]));
+    assert_eq!(ok_words(&node, words, ""), "b\n2\n");
+}
