@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import {
-  check, confirm, confirmAndLoad, decline, eventually, field, follow, klog, open, page, press, runShownCommand, shows, submit,
+  check, confirm, confirmAndLoad, decline, eventually, field, follow, klog, open, page, press, runShownCommand, shows, startConsole, submit, texts,
 } from "./harness.mjs";
+import { assertFits } from "./layout.mjs";
 
 export async function accessChecks({ origin, prefix, authorizing }) {
   await check("a broker config is changed for all nodes or for one", async () => {
@@ -85,6 +86,29 @@ export async function accessChecks({ origin, prefix, authorizing }) {
     await confirm(`Delete ${user}`);
     await page.getByText("No users yet").waitFor();
     assert.throws(() => authenticate("second"), /cannot authenticate/);
+  });
+
+  await check("a user's ACLs are those of its command, and the console keeps its own user", async () => {
+    const at = (command, input) => klog(`${command} -b ${authorizing.address}`, input);
+    at("user create carol --password-stdin", "secret\n");
+    at("acl add all --user carol --cluster");
+    at("acl add read --user * --user carolyn --topic carol");
+    await open(`${authorizing.origin}/users`);
+    await follow("ACLs of carol");
+    assert.deepEqual((await texts("tbody td:first-child")).sort(), ["*", "carol"]);
+    assert.deepEqual((await runShownCommand()).match(/^(\*|carol\w*)(?=\t)/gm).sort(), ["*", "carol"]);
+    await assertFits("user-acls");
+
+    const sasl = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=carol", "sasl.password=secret"];
+    const own = await startConsole(["-b", authorizing.saslAddress, ...sasl.flatMap((property) => ["-X", property])]);
+    await open(own.line);
+    await follow("Users");
+    await press("Delete carol");
+    await shows("#toasts", /signed in as this user/);
+    assert.match(at("user list"), /carol/);
+    await own.stop();
+    at("user delete carol -y");
+    at("acl remove --user carol --user carolyn --user * -y");
   });
 
   await check("ACLs are added, filtered and removed", async () => {

@@ -173,6 +173,35 @@ export async function adminChecks({ origin, prefix }) {
     await page.locator(".chart polygon:visible").waitFor();
   });
 
+  await check("forms read times and durations as their commands do", async () => {
+    const topic = `${prefix}-parsers`;
+    const epoch = Date.parse("2026-01-05T00:40:00Z");
+    const retention = () => JSON.parse(klog(`topic config get ${topic} retention.ms --json`)).configs[0].value;
+    await open(`${origin}/create-topic`);
+    await field("Name").fill(topic);
+    await field("Partitions").fill("2");
+    await page.fill("[name=configs]", "retention.ms=36500d");
+    await submit("Create topic");
+    await eventually(() => assert.equal(retention(), String(36500 * 86_400_000)));
+
+    for (const partition of [0, 1]) produce(topic, [-1, 0, 1].map((n) => ({ value: "v", partition, timestamp: epoch + n * 1000 })));
+    klog(`group reset ${topic} -t ${topic} --to latest -y`);
+    for (const to of ["2026-01-05T00:40:00Z", "2026-01-05T09:40:00+09:00", "2026-01-05 00:40"]) {
+      await open(`${origin}/groups/reset?${new URLSearchParams({ name: topic, topic, partition: 1, to })}`);
+      await shows("#plan td.num", /^3 1$/);
+      const { partitions } = JSON.parse(await runShownCommand(`${await page.textContent("#command")} --dry-run --json`));
+      assert.deepEqual(partitions.map(({ partition, to }) => [partition, to]), [[1, 1]]);
+    }
+    await submit("Reset 1 partition");
+    await shows("#toasts", /^Reset the offsets$/);
+
+    await open(`${origin}/topics/${topic}/configs/retention.ms`);
+    await field("Value").fill("30d");
+    await shows("#command", /retention.ms=2592000000/);
+    await confirmAndLoad("Save");
+    await eventually(() => assert.equal(retention(), "2592000000"));
+  });
+
   await check("a share group shows members and lag, and is reset", async () => {
     const name = `${prefix}-share`;
     klog(`topic create ${name} -p 1`);

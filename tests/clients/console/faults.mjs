@@ -59,6 +59,25 @@ export async function faultChecks({ origin, prefix }) {
     }
   });
 
+  await check("a double click on Start is one action", async () => {
+    klog("cluster kill 3");
+    await open(origin);
+    const posts = [];
+    const record = (request) => request.method() === "POST" && posts.push(new URL(request.url()).pathname);
+    page.on("request", record);
+    await page.getByRole("button", { name: "Start node 3" }).hover();
+    const click = async (clickCount) => {
+      await page.mouse.down({ clickCount });
+      await page.mouse.up({ clickCount });
+    };
+    await click(1);
+    await page.locator("[aria-label='Kill node 3']:not([aria-busy], [aria-disabled])").hover();
+    await click(2);
+    await shows(".stats", /3 of 3/);
+    page.off("request", record);
+    assert.deepEqual(posts, ["/nodes/3/start"]);
+  });
+
   await check("pages report that the brokers are down, and recover", async () => {
     await open(origin);
     klog("cluster kill 1 2 3");

@@ -32,7 +32,7 @@ page.on("pageerror", (error) => problems.push(error.message));
 page.on("console", (message) => /Content.Security.Policy/i.test(message.text()) && problems.push(message.text()));
 page.on("response", (response) => response.status() === 500 && problems.push(`HTTP 500 for ${response.url()}`));
 
-const run = (program, args, input) => execFileSync(program, args, { input, encoding: "utf8", stdio: "pipe", timeout: TIMEOUT_MS });
+export const run = (program, args, input) => execFileSync(program, args, { input, encoding: "utf8", stdio: "pipe", timeout: TIMEOUT_MS });
 const words = (args) => (Array.isArray(args) ? args : args.split(" "));
 export const klog = (args, input) => run(binary, words(args), input);
 export const jsonLines = (lines) => lines.split("\n").filter(Boolean).map((line) => JSON.parse(line));
@@ -100,7 +100,7 @@ export async function eventually(assertion) {
 export const texts = (selector) => page.locator(selector).allTextContents();
 export const shows = (selector, pattern) => eventually(async () => assert.match((await texts(selector)).join(" ").replace(/\s+/g, " "), pattern));
 export const field = (label) => page.getByLabel(label, { exact: true });
-export const press = (name, role = "button") => page.getByRole(role, { name, exact: true }).and(page.locator(":not([aria-busy])")).click();
+export const press = (name, role = "button") => page.getByRole(role, { name, exact: true }).and(page.locator(":not([aria-busy], [aria-disabled])")).click();
 
 /** Clicks a link or button, and waits until the next page has run its scripts. */
 export async function follow(name, role = "link") {
@@ -128,7 +128,7 @@ export const open = (url) => eventually(async () => assert.equal((await page.got
 
 const counts = { passed: 0, failed: 0 };
 export async function check(name, body) {
-  if (!name.includes(process.env.KLOG_CHECK ?? "")) return;
+  if (!new RegExp(process.env.KLOG_CHECK ?? "").test(name)) return;
   try {
     await body();
     assert.deepEqual(problems, []);

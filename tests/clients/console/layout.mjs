@@ -7,9 +7,19 @@ import { deadLetter } from "./redrive.mjs";
 const WIDTHS = [1400, 420];
 
 /** Returns the elements that are wider than their box. Only the command and shortened text may be. */
-export function overflowing() {
+function overflowing() {
   const boxes = [document.documentElement, ...document.querySelectorAll(".sidebar, .card, .tabs, .fields, td, pre, .headers, .stats > div")];
   return boxes.filter((box) => box.scrollWidth > box.clientWidth + 1).map((box) => `${box.tagName}.${box.className}: ${box.textContent.trim().slice(0, 40)}`);
+}
+
+/** Checks the current page at phone width and in both themes. */
+export async function assertFits(name) {
+  for (const [width, colorScheme] of [[375, "dark"], [1400, "dark"], [1400, "light"]]) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme });
+    assert.deepEqual(await page.evaluate(overflowing), [], `${name} at ${width}`);
+    if (process.env.KLOG_SCREENSHOTS) await page.screenshot({ path: `${process.env.KLOG_SCREENSHOTS}/${name}-${width}-${colorScheme}.png`, fullPage: true });
+  }
 }
 
 export async function layoutChecks({ origin, authorizing }) {

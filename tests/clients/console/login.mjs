@@ -5,7 +5,7 @@ import { once } from "node:events";
 import http from "node:http";
 import { text } from "node:stream/consumers";
 import { browser, check, context, eventually, field, klog, page, press, send, shows, startConsole, submit, texts } from "./harness.mjs";
-import { overflowing } from "./layout.mjs";
+import { assertFits } from "./layout.mjs";
 
 /** Opens the console's paths on another port, and checks that nothing that arrives there opens the console. */
 async function assertNoCredentialLeaves(origin) {
@@ -22,15 +22,6 @@ async function assertNoCredentialLeaves(origin) {
   assert.ok(received.length >= 3);
   for (const { cookie = "", authorization = "" } of received) {
     assert.equal((await send(`${origin}/topics`, { cookie, authorization })).status, 401);
-  }
-}
-
-async function assertFits(name) {
-  for (const [width, colorScheme] of [[375, "dark"], [1400, "dark"], [1400, "light"]]) {
-    await page.setViewportSize({ width, height: 800 });
-    await page.emulateMedia({ colorScheme });
-    assert.deepEqual(await page.evaluate(overflowing), [], `${name} at ${width}`);
-    if (process.env.KLOG_SCREENSHOTS) await page.screenshot({ path: `${process.env.KLOG_SCREENSHOTS}/${name}-${width}-${colorScheme}.png` });
   }
 }
 

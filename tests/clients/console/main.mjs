@@ -1,8 +1,9 @@
 // main.mjs BROKERS: drives `klog console` in headless Chromium. BROKERS is a local cluster of three nodes.
 // With --external, it is any Kafka cluster, and the checks that need a registry or node faults are left out.
+// KLOG_NODE_CONTROL then enables the outage check: a program that takes `kill ID` and `start ID`, such as benches/compare/kafka.
 //
-// KLOG_BINARY is the klog to test, PLAYWRIGHT_DIR has playwright-core, and KLOG_CHECK selects checks by part of their name.
-// With KLOG_SCREENSHOTS, the layout check saves a picture of each page in that directory.
+// KLOG_BINARY is the klog to test, PLAYWRIGHT_DIR has playwright-core, and KLOG_CHECK is a regular expression that selects checks.
+// With KLOG_SCREENSHOTS, the checks save pictures of the pages in that directory.
 
 import { accessChecks } from "./access.mjs";
 import { adminChecks } from "./admin.mjs";
@@ -10,11 +11,13 @@ import { faultChecks } from "./faults.mjs";
 import { finish, start, startAuthorizingBroker, startConsole } from "./harness.mjs";
 import { layoutChecks } from "./layout.mjs";
 import { loginChecks } from "./login.mjs";
+import { outageChecks } from "./outage.mjs";
 import { proxyChecks } from "./proxy.mjs";
 import { recordChecks } from "./records.mjs";
 import { redriveChecks } from "./redrive.mjs";
 import { safetyChecks } from "./safety.mjs";
 import { schemaChecks } from "./schemas.mjs";
+import { tailChecks } from "./tail.mjs";
 
 process.env.KLOG_BROKERS = process.argv[2];
 const isLocal = !process.argv.includes("--external");
@@ -27,6 +30,7 @@ const env = { TZ: "JST-9", CANARY: "secret" };
 const server = { prefix, ...(await startConsole(properties.flatMap((property) => ["-X", property]), env)) };
 
 await recordChecks(server);
+await tailChecks(server);
 await adminChecks(server);
 await redriveChecks(server);
 await safetyChecks(server);
@@ -40,4 +44,5 @@ if (isLocal) {
   await layoutChecks(server);
   await faultChecks(server);
 }
+if (isLocal || process.env.KLOG_NODE_CONTROL) await outageChecks(server);
 await finish();

@@ -5,6 +5,7 @@ import { readFileSync } from "node:fs";
 import {
   check, consume, field, follow, jsonLines, klog, numbered, open, page, press, produce, runShownCommand, send, shows, submit, texts,
 } from "./harness.mjs";
+import { assertFits } from "./layout.mjs";
 
 const HTML = `</textarea></code><img src=x onerror="window.ran=1"><script>window.ran=1</script>`;
 const AWKWARD = [
@@ -34,11 +35,11 @@ async function download(name) {
 }
 
 export async function recordChecks({ origin, prefix }) {
-  const [many, odd, copies, live] = ["many", "odd", "copies", "live"].map((name) => `${prefix}-${name}`);
+  const [many, odd, copies] = ["many", "odd", "copies"].map((name) => `${prefix}-${name}`);
   const records = (topic, params) => open(`${origin}/topics/${topic}/records?${new URLSearchParams(params)}`);
   const epoch = Date.now() - 3_600_000;
   klog(`topic create ${many} -p 3`);
-  klog(`topic create ${odd} ${copies} ${live} -p 1`);
+  klog(`topic create ${odd} ${copies} -p 1`);
   const stamped = numbered(120).map((record, n) => ({ ...record, timestamp: epoch + n * 1000, headers: [{ name: "trace", value: `t${n}` }] }));
   // The transaction leaves a marker at the end of each partition.
   produce(many, stamped, ["--txn", prefix, "-z", "zstd"]);
@@ -119,6 +120,7 @@ export async function recordChecks({ origin, prefix }) {
       [many, { in: "header", q: "trace:^t0$" }, ["k0"]],
       [many, { in: "jq", q: "select(.value.n == 5) # comment" }, ["k5"]],
       [many, { from: new Date(epoch + 10_000).toISOString(), to: `@${epoch + 12_000}` }, ["k11", "k10"]],
+      [many, { from: new Date(epoch + 10_000).toISOString(), to: "+2s" }, ["k11", "k10"]],
       [odd, { partition: 0, from: "-2", to: "4" }, ["=1+1"]],
       [many, { q: "absent" }, []],
     ]) {
@@ -187,21 +189,34 @@ export async function recordChecks({ origin, prefix }) {
     assert.equal((await download("Download the value")).toString("base64"), AWKWARD[4].value_b64);
   });
 
-  await check("the live tail follows, pauses and resumes", async () => {
-    await records(live);
-    await page.getByText("No records yet").waitFor();
+  await check("an export and the live tail use a filter that was not submitted", async () => {
+    await records(many);
+    await field("Expression").fill('"n":7}');
+    assert.deepEqual(jsonLines(String(await download("JSON lines"))).map(({ key }) => key), ["k7"]);
     await follow("Live tail");
     await shows("#scan-status", /Live/);
-    produce(live, [{ value: "one" }]);
-    await shows("#rows .value", /^one$/);
-    produce(live, [{ value: "two" }]);
-    await shows("#rows .value", /^two one$/);
-    await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().includes("/scan")), press("Pause")]);
-    produce(live, [{ value: "three" }]);
-    assert.deepEqual(await texts("#rows .value"), ["two", "one"]);
-    await press("Resume");
-    await shows("#rows .value", /^three two one$/);
-    produce(live, numbered(300), ["--txn", prefix]);
-    await shows("#rows :is(.key, .gap)", /^k299 .* k250 Skipped records/);
+    assert.deepEqual(await texts("#rows .key"), ["k7"]);
+  });
+
+  await check("an export that fails late says why, and saves nothing", async () => {
+    const topic = `${prefix}-late`;
+    klog(`topic create ${topic} -p 1`);
+    produce(topic, [...Array(300).fill({ value: JSON.stringify({ n: 1, pad: "x".repeat(1000) }) }), { value: '{"n":"text"}' }]);
+    await records(topic, { in: "jq", q: ".value | .n -= 1" });
+    const downloads = [];
+    page.once("download", (file) => downloads.push(file));
+    await press("CSV", "link");
+    await shows("#export-error", /no file was saved: .*offset 300/);
+    assert.deepEqual(downloads, []);
+    await assertFits("export-failed");
+  });
+
+  await check("a finished search shows its total on each page", async () => {
+    await records(many, { in: "key", q: "[^3]$" });
+    await shows("#scan-status", /^50 records · 108 matches in total$/);
+    await assertFits("search-total");
+    await follow("Older");
+    await follow("Older");
+    await shows("#scan-status", /^8 records · 108 matches in total$/);
   });
 }

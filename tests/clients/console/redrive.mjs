@@ -69,6 +69,26 @@ export async function redriveChecks({ origin, prefix }) {
     assert.equal(sent(other), "0:k0 0:k5 0:lost");
   });
 
+  await check("a redrive preview counts only matches, and belongs to one topic id", async () => {
+    const [topic, dead] = ["bills", "bills-dlt"].map((name) => `${prefix}-${name}`);
+    const fill = () => produce(dead, [0, 1].map((n) => deadLetter(topic, 0, n, "Timeout")));
+    klog(`topic create ${topic} ${dead} -p 1`);
+    fill();
+    await open(`${origin}/topics/${dead}/redrive?preview=on`);
+    klog(`topic delete ${dead} -y`);
+    klog(`topic create ${dead} -p 1`);
+    fill();
+    await press("Send 2 records");
+    await shows("#plan [role=alert]", /deleted and recreated.*Nothing was sent/);
+    assert.deepEqual(consume(topic), []);
+
+    klog(`topic redrive ${dead} -y`);
+    await open(`${origin}/topics/${dead}/redrive?preview=on&in=key&q=k1`);
+    await shows("#plan", /Skipping 1 record that/);
+    await open(`${origin}/topics/${dead}/redrive?preview=on&in=key&q=absent`);
+    await shows("#plan", /Nothing has changed yet No records match/);
+  });
+
   await check("a redrive replaces newer state only on request", async () => {
     const [topic, dead] = ["users", "users-dlt"].map((name) => `${prefix}-${name}`);
     klog(`topic create ${topic} -p 1 -c cleanup.policy=compact`);

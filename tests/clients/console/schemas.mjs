@@ -1,9 +1,12 @@
 // The pages for schemas, and records that have one.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import http from "node:http";
 import {
-  check, confirmAndLoad, consume, decline, field, follow, klog, open, page, press, produce, runShownCommand, shows, startConsole, submit,
+  check, confirmAndLoad, consume, decline, field, follow, klog, open, page, press, produce, runShownCommand, send, shows, startConsole, submit,
 } from "./harness.mjs";
+import { assertFits } from "./layout.mjs";
 import { listed } from "./records.mjs";
 
 export async function schemaChecks({ origin, prefix }) {
@@ -113,7 +116,54 @@ export async function schemaChecks({ origin, prefix }) {
     produce(topic, [{ value_b64: schemaId.toString("base64") }]);
     await open(`${origin}/topics/${topic}/records`);
     await shows("#scan-warnings", /cannot be decoded/);
-    await follow("CSV");
-    await shows("#error", /select the Raw format/);
+    await press("CSV", "link");
+    await shows("#export-error", /select the Raw format/);
+  });
+
+  await check("a comparison marks a reference that has changed", async () => {
+    const [subject, money] = [`${prefix}-price-value`, `${prefix}-currency`];
+    for (const [index, symbols] of [["EUR"], ["EUR", "USD"]].entries()) {
+      klog(`schema register ${money} - --type avro`, JSON.stringify({ type: "enum", name: "Currency", symbols }));
+      const schema = JSON.stringify({ type: "record", name: "Price", fields: [{ name: "currency", type: "Currency" }] });
+      klog(`schema register ${subject} - --type avro --reference Currency=${money}:${index + 1}`, schema);
+    }
+    await open(`${origin}/schemas/show?name=${subject}&compare=1`);
+    await shows("#references tbody", new RegExp(`Currency removed ${money} 1 Currency added ${money} 2`));
+    assert.match(await runShownCommand(`${await page.textContent("#command")}; true`), /^-.*currency:1\n\+.*currency:2$/m);
+    await assertFits("reference-changed");
+  });
+
+  await check("the produce form selects the Protobuf message that the topic holds", async () => {
+    const name = `${prefix}-proto`;
+    klog(`topic create ${name} -p 1`);
+    const schema = 'syntax = "proto3"; package shop; message Item { string sku = 1; } message Order { int32 id = 1; }';
+    klog(`schema register ${name}-value - --type protobuf`, schema);
+    klog(`produce ${name} --value-schema ${name}-value#Order`, '{"id":1}\n');
+    for (const [index, query] of ["", "?partition=0&offset=0"].entries()) {
+      await open(`${origin}/topics/${name}/produce${query}`);
+      assert.match(await page.inputValue("[name=value_schema]"), /#shop.Order$/);
+      await field("Value").fill(`{"id":${index + 2}}`);
+      await submit("Produce record");
+    }
+    assert.equal(klog(`consume ${name} -e -s protobuf`), '{"id":1}\n{"id":2}\n{"id":3}\n');
+  });
+
+  await check("a registration that fails says whether it may still take effect", async () => {
+    let isDown = true;
+    const registry = http.createServer(({ method, url }, response) => {
+      const isWrite = method === "POST" && /^\/subjects\/s\/versions/.test(url);
+      const [status, body] = isDown || isWrite ? [500, { error_code: 50002, message: "timed out" }]
+        : url.startsWith("/compatibility") ? [200, { is_compatible: true }] : [404, { error_code: 40401, message: "no subject" }];
+      response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+    });
+    await once(registry.listen(0, "127.0.0.1"), "listening");
+    const server = await startConsole(["--registry", `http://127.0.0.1:${registry.address().port}`]);
+    const form = { subject: "s", type: "avro", schema: '"string"' };
+    const register = async () => (await send(`${server.origin}/schemas/register`, { origin: server.origin }, form)).body;
+    assert.match(await register(), /timed out.*Nothing was registered/);
+    isDown = false;
+    assert.match(await register(), /timed out.*outcome is unknown/);
+    await server.stop();
+    registry.close();
   });
 }
