@@ -142,6 +142,7 @@ impl From<RegistryError> for PageError {
         match error {
             _ if error.is_not_found() => PageError::not_found(error),
             RegistryError::Rejected { status: 409 | 422, .. } => PageError::invalid(error),
+            RegistryError::Rejected { status: 403, .. } => PageError::forbidden(error),
             RegistryError::Unreachable { .. } => {
                 PageError::unavailable("Cannot reach the schema registry", error)
             }

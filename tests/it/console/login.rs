@@ -133,6 +133,19 @@ fn the_registry_receives_only_the_users_credentials() {
 }
 
 #[test]
+fn subjects_follow_the_users_acls() {
+    let sandbox = cluster(&format!("{CLUSTER}with: [registry]"));
+    let schema = sandbox.path("salary.avsc");
+    std::fs::write(&schema, r#"{"type": "fixed", "name": "Salary", "size": 8}"#).unwrap();
+    sandbox.run(&format!("schema register salaries-value {}", schema.display())).assert_success();
+    let console = console(&sandbox, &[]);
+    let path = "/schemas/show?name=salaries-value";
+    assert!(sign_in(&console, "alice").get(path).1.contains("Salary"));
+    let (status, page) = sign_in(&console, "bob").get(path);
+    assert!(status == 403 && !page.contains("Salary"), "{page}");
+}
+
+#[test]
 fn the_consoles_password_command_signs_nobody_in() {
     let sandbox = cluster(CLUSTER);
     let flags = ["-X", "sasl.username=alice", "--password-command", "echo alice-secret"];
@@ -146,7 +159,10 @@ fn node_controls_need_the_permission_to_alter_the_cluster() {
     let alice = sign_in(&console, "alice");
     let bob = sign_in(&console, "bob");
     assert!(alice.get("/").1.contains("Kill node 1"));
-    assert!(!bob.get("/").1.contains("Kill node 1"));
+    for path in ["/", "/topics/orders/partitions"] {
+        let (status, page) = bob.get(path);
+        assert!(status == 200 && !page.contains("Kill"), "{page}");
+    }
     for path in ["/nodes/1/kill", "/nodes/1/pause", "/faults/remove?id=1"] {
         assert_eq!(bob.post(path, "").0, 403, "{path}");
     }
