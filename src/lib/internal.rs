@@ -591,7 +591,9 @@ pub mod records {
     }
 
     pub mod jsonl {
-        pub use crate::records::jsonl::{Embed, write, write_failed, write_unparsed};
+        pub use crate::records::jsonl::{
+            Embed, write, write_contents, write_failed, write_unparsed,
+        };
     }
 
     pub mod offset_expr {
@@ -640,8 +642,8 @@ pub mod registry {
 
     pub mod serdes {
         pub use crate::registry::serdes::{
-            Decoding, Deserializer, FileSelector, Primitive, RecordPart, SchemaFile, SerdeError,
-            Serializer, ensure_registered,
+            Decoding, Deserializer, FileSelector, Primitive, RecordPart, SchemaFile,
+            SchemaTranslator, SerdeError, Serializer, TranslateError, ensure_registered,
         };
     }
 }
@@ -746,8 +748,8 @@ pub mod tools {
 
     pub mod copy {
         pub use crate::tools::copy::{
-            CLIENT_PROPERTIES, Copier, CopyOutcome, check_checkpoint_group, check_schema_conflicts,
-            require_acks, target_deleted,
+            CLIENT_PROPERTIES, Copier, CopyOutcome, Transform, Transformed, check_checkpoint_group,
+            check_schema_conflicts, require_acks,
         };
 
         pub mod mirror {
@@ -758,7 +760,9 @@ pub mod tools {
         }
 
         pub mod progress {
-            pub use crate::tools::copy::progress::{Entries, ProgressStore, is_fenced};
+            pub use crate::tools::copy::progress::{
+                Entries, ProgressStore, is_fenced, is_recoverable,
+            };
         }
 
         pub mod redrive {
@@ -768,12 +772,13 @@ pub mod tools {
         }
 
         pub mod resume {
-            pub use crate::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
+            pub use crate::tools::copy::resume::{CopyParams, CopyPlan, ResumeError, SchemaIds};
         }
 
         pub mod target {
             pub use crate::tools::copy::target::{
-                check_lossless, keep_capacity, new_target_configs, source_configs,
+                check_lossless, fit_to_cluster, keep_capacity, new_target_configs,
+                override_defaults, source_configs,
             };
         }
     }
@@ -800,6 +805,10 @@ pub mod tools {
                 PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Sample,
                 Selected, Selection, Worker,
             };
+        }
+
+        pub mod blocking {
+            pub use crate::tools::read::blocking::read_records;
         }
 
         pub mod range_reader {

@@ -60,6 +60,10 @@ pub struct ConnectionArgs {
     /// It runs without a shell, and prints the secret on its first line.
     #[arg(long, value_name = "COMMAND")]
     password_command: Option<String>,
+    /// Whether these are the options of a second cluster, to which the credentials and the registry
+    /// in the environment do not apply.
+    #[arg(skip)]
+    pub ignores_environment: bool,
 }
 
 impl ConnectionArgs {

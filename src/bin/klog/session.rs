@@ -6,6 +6,7 @@ mod config;
 pub mod profiles;
 pub mod registry;
 pub mod registry_keys;
+pub mod target;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -154,6 +154,8 @@ mod unresponsive;
 pub use crate::protocol::api::ApiKey;
 pub use crate::protocol::error::ErrorCode;
 pub(crate) use crate::protocol::group_records::OffsetCommitValue;
+#[cfg(feature = "console")]
+pub(crate) use crate::protocol::records::CompressedRecords;
 pub use crate::protocol::records::{Compression, ControlType, Header, Headers, TimestampType};
 pub(crate) use crate::protocol::txn_records::TransactionLogValue;
 pub(crate) use crate::security::CLUSTER_NAME;

@@ -49,6 +49,18 @@ pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
     if view.batch.control {
         out.extend_from_slice(b",\"control\":true");
     }
+    write_payload(out, view, embed);
+}
+
+/// Appends the members that a producer sets as one line.
+pub fn write_contents(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
+    out.extend_from_slice(b"{\"timestamp\":");
+    write_number(out, view.timestamp);
+    write_payload(out, view, embed);
+}
+
+/// Appends the key, the value and the headers, and ends the line.
+fn write_payload(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
     out.push(b',');
     write_embedded(out, "key", view.key, matches!(embed, Embed::Key | Embed::Both));
     out.push(b',');

@@ -143,6 +143,13 @@ impl RegistryClient {
         Ok(has_encryption_rule(&response))
     }
 
+    /// Returns the first subject that has this id, if the registry shows it.
+    pub(super) fn subject_of(&self, id: i32, subject: &str) -> Result<Option<String>> {
+        let query = subject_query(Some(subject));
+        let versions = self.get_if_available(&format!("/schemas/ids/{id}/versions{query}"))?;
+        Ok(string(&versions[0], "subject").ok())
+    }
+
     /// Returns the schema with this GUID, from the cache if possible.
     pub fn schema_by_guid(&self, guid: Guid) -> Result<SchemaText> {
         self.schema_by_guid_for(guid, None)

@@ -123,7 +123,7 @@ fn topic_whose_schema_id_means_another_schema_in_the_target_is_not_mirrored() {
 
     for _ in 0..2 {
         let output = mirror(&a, &b, &["-t", "mixed", "-t", "safe"]);
-        assert_exit(output, 1, "cannot mirror mixed-0 from offset 1: schema id 2");
+        assert_exit(output, 1, "cannot copy mixed-0 from offset 1: schema id 2");
         decoded("mixed", &b, "1\n");
         decoded("safe", &b, "1\n");
     }

@@ -28,9 +28,9 @@ use crate::session::{self, CommandProperties, Session};
 
 #[derive(clap::Args)]
 struct MirrorArgs {
-    /// Source brokers (HOST:PORT,…) or profile name
+    /// Source profile, local cluster or brokers (HOST:PORT,…)
     from: String,
-    /// Target brokers (HOST:PORT,…) or profile name
+    /// Target profile, local cluster or brokers (HOST:PORT,…)
     to: String,
     /// Mirror only this topic (repeatable)
     ///

@@ -21,6 +21,7 @@ mod profile;
 mod quota;
 mod schema;
 mod screen;
+mod serializer;
 mod serve;
 mod top;
 mod topic;

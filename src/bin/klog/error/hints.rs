@@ -155,6 +155,11 @@ impl HintContext {
         }
     }
 
+    /// Makes the commands in `text` use other brokers than the current ones.
+    pub fn add_broker_flags(&self, text: &str, flags: &str) -> String {
+        self.insert_flags(text, "", flags)
+    }
+
     /// Returns the flags, each with a leading space, that another command needs to reach the
     /// current brokers.
     pub fn broker_flags(&self) -> String {

@@ -144,7 +144,8 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
     }
 
     ctx.repeat_broker_flags_in_hints();
-    configure(ctx, Sources { command, profile, password: password_from_env(), file }, chosen)
+    let password = password_from_env().filter(|_| !ctx.connection.ignores_environment);
+    configure(ctx, Sources { command, profile, password, file }, chosen)
 }
 
 /// Returns the local cluster whose brokers a subcommand would use. Unlike [`config`], it prints
@@ -231,7 +232,8 @@ pub fn warn_if_not_default(state: &cluster::ClusterState, out: Output) {
 }
 
 /// Builds the config for one side of a subcommand that uses two clusters. `side` is the value of
-/// the argument `name`: a profile, which then applies only to this side, or a broker list.
+/// the argument `name`: a profile, which then applies only to this side, a local cluster or a
+/// broker list.
 pub fn config_for_side(
     ctx: &Context,
     side: &str,
@@ -259,7 +261,12 @@ pub fn config_for_side(
         Some(profile) => {
             (Brokers::new(&profile.brokers, BrokerSource::Profile(side.to_owned())), Some(profile))
         }
-        None => choose_explicit(side, name, profiles.select(ctx.connection.profile.as_deref())?),
+        None => match local_brokers(side)? {
+            Some(list) => (Brokers::new(list, BrokerSource::LocalCluster(side.to_owned())), None),
+            None => {
+                choose_explicit(side, name, profiles.select(ctx.connection.profile.as_deref())?)
+            }
+        },
     };
     // The hint about passing --profile with -b does not apply to one side.
     let chosen = Brokers { unused_profile: None, ..chosen };
@@ -272,6 +279,17 @@ pub fn config_for_side(
     };
     let password = if profile.is_some_and(has_own) { None } else { password_from_env() };
     configure(ctx, Sources { command, profile, password, ..Sources::default() }, chosen)
+}
+
+/// Returns the brokers of the local cluster with this name, if there is one.
+pub(super) fn local_brokers(name: &str) -> Result<Option<String>, Failure> {
+    let Some(state) = read_state(cluster::Home::named(name).ok()) else { return Ok(None) };
+    if state.live_ids().is_empty() {
+        let failure =
+            Failure::failed("unreachable", format!("cluster '{name}' has no running nodes"));
+        return Err(failure.hint(format!("start it with 'klog cluster up --name {name} -d'")));
+    }
+    Ok(Some(state.brokers()))
 }
 
 /// Builds the config for brokers that klog started itself. Profiles and `-F` do not apply.

@@ -317,6 +317,7 @@ fn sources(
     let variables = [(URL_PROPERTY, URL_VARIABLE), (USER_INFO_PROPERTY, USER_INFO_VARIABLE)];
     let variables = variables
         .into_iter()
+        .filter(|_| !ctx.connection.ignores_environment)
         .filter_map(|(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
     let profiles = Profiles::read()?;
     let mut sources = vec![

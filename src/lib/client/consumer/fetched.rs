@@ -97,6 +97,8 @@ pub struct BatchInfo {
 pub struct FetchedBatch<'a> {
     info: BatchInfo,
     unpacked: DecompressedBatch<'a>,
+    #[cfg(feature = "console")]
+    compressed: &'a [u8],
     from: Offset,
     tp: &'a TopicPartition,
 }
@@ -306,6 +308,8 @@ impl<'a> StoredBatch<'a> {
         Ok(FetchedBatch {
             info: info(header, compression),
             unpacked,
+            #[cfg(feature = "console")]
+            compressed: self.batch.payload(),
             from: self.fetched.from,
             tp: &self.fetched.tp,
         })
@@ -350,6 +354,28 @@ impl FetchedBatch<'_> {
     #[doc(hidden)]
     pub fn bytes_len(&self) -> usize {
         self.unpacked.bytes().len()
+    }
+
+    /// Returns the records as they were fetched, if a producer may send them like that. That
+    /// excludes a batch that starts before the position, or that the broker has changed.
+    #[cfg(feature = "console")]
+    pub(crate) fn compressed(&self) -> Option<crate::protocol::records::CompressedRecords<'_>> {
+        let header = self.unpacked.header();
+        let is_as_produced = self.info.timestamp_type == TimestampType::CreateTime
+            && !self.info.control
+            && !header.attributes.has_delete_horizon()
+            && header.last_offset_delta.checked_add(1) == Some(header.records_count);
+        let is_reusable = is_as_produced
+            && self.info.compression != Compression::None
+            && header.base_offset >= self.from.get();
+        is_reusable.then_some(crate::protocol::records::CompressedRecords {
+            bytes: self.compressed,
+            compression: self.info.compression,
+            uncompressed_len: self.bytes_len(),
+            records_count: header.records_count,
+            base_timestamp: header.base_timestamp,
+            max_timestamp: header.max_timestamp,
+        })
     }
 
     /// Returns `None` for a record before the consumer's position.

@@ -370,6 +370,42 @@ impl Accumulator {
         if let Some(full) = state.open.replace(opened) {
             state.full.push_back(full);
         }
+        self.announce(queue, state);
+        Ok(())
+    }
+
+    /// Queues a complete batch behind the partition's earlier records. Its records get consecutive
+    /// tags.
+    #[cfg(feature = "console")]
+    pub(super) fn push_compressed(
+        &self,
+        queue: &Arc<PartitionQueue>,
+        records: &crate::client::CompressedRecords<'_>,
+        first_tag: u64,
+    ) -> Result<(), PushError> {
+        let state = &mut *lock(&queue.state);
+        if self.closed.load(Ordering::Acquire) {
+            return Err(PushError::Closed);
+        }
+        let mut charged = 0;
+        self.charge(&mut charged, records.bytes.len(), true)?;
+        self.outstanding.fetch_add(1, Ordering::AcqRel);
+        state.full.extend(state.open.take());
+        state.full.push_back(OpenBatch {
+            builder: BatchBuilder::of_compressed(records),
+            tags: vec![(first_tag, records.records_count.unsigned_abs())],
+            next_tag: 0,
+            waiters: Vec::new(),
+            opened: Instant::now(),
+            charged,
+            job: None,
+        });
+        self.announce(queue, state);
+        Ok(())
+    }
+
+    /// Tells the sender about a new batch of the queue.
+    fn announce(&self, queue: &Arc<PartitionQueue>, state: &mut QueueState) {
         if !state.announced {
             state.announced = true;
             lock(&self.announced).push(Arc::clone(queue));
@@ -379,7 +415,6 @@ impl Accumulator {
         } else {
             self.wake.notify_one();
         }
-        Ok(())
     }
 
     /// Returns the record and tag buffers of a new batch, sized like the partition's last one so

@@ -606,6 +606,39 @@ impl TopicWriter {
         request_send(&self.accumulator);
     }
 
+    /// Buffers compressed records as one batch, with consecutive tags. Returns false if the
+    /// producer's config or the topic's limit calls for other batches.
+    #[cfg(feature = "console")]
+    pub(crate) fn push_compressed(
+        &mut self,
+        records: &super::CompressedRecords<'_>,
+        partition: PartitionIndex,
+        first_tag: u64,
+    ) -> Result<bool, PushError> {
+        self.refresh();
+        let config = &self.accumulator.config;
+        let is_allowed = matches!(config.codec(), super::Codec::None)
+            && records.bytes.len() <= config.batch_bytes
+            && records.uncompressed_len <= config.request_bytes_max
+            && self.writer.batch_bytes_max.is_none_or(|max| records.uncompressed_len <= max);
+        match self.queues.get(partition.get() as usize) {
+            Some(queue) if is_allowed => {
+                self.accumulator.push_compressed(queue, records, first_tag).map(|()| true)
+            }
+            Some(_) | None => Ok(false),
+        }
+    }
+
+    /// Adopts the topic's current partitions and batch size limit.
+    #[inline]
+    fn refresh(&mut self) {
+        if self.version != self.topic.version.load(Ordering::Relaxed) {
+            self.version = self.topic.version.load(Ordering::Acquire);
+            (self.queues, self.available) = self.topic.partitions();
+            self.writer.batch_bytes_max = self.topic.batch_bytes_max();
+        }
+    }
+
     #[inline]
     fn push_with_waiter(
         &mut self,
@@ -613,12 +646,7 @@ impl TopicWriter {
         tag: u64,
         waiter: Option<oneshot::Sender<Result<RecordMetadata, ClientError>>>,
     ) -> Result<PartitionIndex, PushError> {
-        if self.version != self.topic.version.load(Ordering::Relaxed) {
-            self.version = self.topic.version.load(Ordering::Acquire);
-            (self.queues, self.available) = self.topic.partitions();
-            self.writer.batch_bytes_max = self.topic.batch_bytes_max();
-        }
-
+        self.refresh();
         let number = match record.partition {
             Some(partition) => partition.get() as usize,
             None => {

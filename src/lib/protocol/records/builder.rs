@@ -30,6 +30,18 @@ impl Default for BatchOptions {
 #[error("the batch is full")]
 pub struct BatchFull;
 
+/// The records of a batch in their compressed form, which another batch can hold as they are.
+#[cfg(feature = "console")]
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CompressedRecords<'a> {
+    pub bytes: &'a [u8],
+    pub compression: Compression,
+    pub uncompressed_len: usize,
+    pub records_count: i32,
+    pub base_timestamp: i64,
+    pub max_timestamp: i64,
+}
+
 /// Builds a record batch. Records are encoded in place, so finishing an uncompressed batch needs no
 /// copy.
 #[derive(Debug)]
@@ -69,6 +81,24 @@ impl BatchBuilder {
             attributes: Attributes::default().with_compression(options.compression),
             producer: ProducerStamp::NONE,
             uncompressed_len: None,
+        }
+    }
+
+    /// Creates a batch from the compressed records of another, whose offset deltas must be
+    /// consecutive. No record may be appended.
+    #[cfg(feature = "console")]
+    pub(crate) fn of_compressed(batch: &CompressedRecords<'_>) -> BatchBuilder {
+        let options = BatchOptions { compression: batch.compression, ..BatchOptions::default() };
+        let buffer = Vec::with_capacity(HEADER_LEN + batch.bytes.len());
+        let mut builder = BatchBuilder::with_buffer(options, buffer);
+        builder.bytes.extend_from_slice(batch.bytes);
+        BatchBuilder {
+            records_count: batch.records_count,
+            last_offset_delta: batch.records_count - 1,
+            base_timestamp: batch.base_timestamp,
+            max_timestamp: batch.max_timestamp,
+            uncompressed_len: Some(HEADER_LEN + batch.uncompressed_len),
+            ..builder
         }
     }
 

@@ -36,6 +36,8 @@ mod tests;
 mod zstandard;
 
 pub use batch::{BatchView, DecompressedBatch, split_batches};
+#[cfg(feature = "console")]
+pub(crate) use builder::CompressedRecords;
 pub use builder::{BatchBuilder, BatchFull, BatchOptions};
 pub use codec::Compression;
 pub use compression::{compress, decompress};

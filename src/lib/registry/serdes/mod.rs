@@ -8,6 +8,7 @@ mod payload;
 mod prefix;
 mod primitive;
 mod serializer;
+mod translator;
 #[cfg(feature = "console")]
 mod writer_schema;
 
@@ -20,6 +21,7 @@ pub use file::{FileSelector, LocalSchema, SchemaFile, ensure_registered};
 pub use prefix::SchemaId;
 pub use primitive::Primitive;
 pub use serializer::Serializer;
+pub use translator::{SchemaTranslator, TranslateError};
 #[cfg(feature = "console")]
 pub use writer_schema::WriterSchema;
 

@@ -1,7 +1,10 @@
 //! Encodes keys or values with one schema.
 
 use super::payload::{PayloadCodec, redact};
-use super::{FileSelector, Primitive, SerdeError, ensure_registered, prefix, split_message};
+use super::{
+    Decoding, FileSelector, LocalSchema, Primitive, SerdeError, ensure_registered, prefix,
+    split_message,
+};
 use crate::registry::{RegistryClient, Version};
 use crate::schema::{DataError, Scalars, Schema};
 
@@ -79,6 +82,20 @@ impl Serializer {
             prefix: prefix::write(id, codec.schema.message_indexes()),
             codec,
         })
+    }
+
+    /// Returns a serializer that writes no schema id, and the decoding that reads its output.
+    pub fn into_bare(self) -> (Serializer, Decoding) {
+        match self.0 {
+            Encoding::Schema { codec, .. } => {
+                let local =
+                    LocalSchema { codec: codec.clone(), is_bare: true, names_message: false };
+                (Serializer(Encoding::Schema { prefix: Vec::new(), codec }), Decoding::Local(local))
+            }
+            Encoding::Primitive(primitive) => {
+                (Serializer::primitive(primitive.clone()), Decoding::Primitive(primitive))
+            }
+        }
     }
 
     /// Returns the schema, unless this writes numbers or UUIDs.

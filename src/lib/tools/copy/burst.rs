@@ -19,11 +19,13 @@ pub struct Burst {
     bytes_len: usize,
     /// The size that triggers a flush.
     bytes_max: usize,
+    /// Whether a flush has ever been slow.
+    pub is_target_slow: bool,
 }
 
 impl Default for Burst {
     fn default() -> Burst {
-        Burst { bytes_len: 0, bytes_max: BYTES_MIN }
+        Burst { bytes_len: 0, bytes_max: BYTES_MIN, is_target_slow: false }
     }
 }
 
@@ -49,9 +51,11 @@ impl Burst {
             let next = if began.elapsed() < FLUSH_TARGET {
                 self.bytes_max.saturating_mul(2)
             } else {
+                self.is_target_slow = true;
                 self.bytes_max / 2
             };
-            *self = Burst { bytes_len: 0, bytes_max: next.max(BYTES_MIN) };
+            self.bytes_len = 0;
+            self.bytes_max = next.max(BYTES_MIN);
         }
         Ok(())
     }

@@ -1,8 +1,11 @@
-//! Copies records between topics or clusters, preserving keys, values, headers and timestamps.
+//! Copies records between topics or clusters, as they are or through a [`Transform`].
 //!
 //! The copy stops at the first record that cannot be delivered, so the target never has a gap.
 
 mod burst;
+mod checkpoints;
+mod delivery;
+mod follow;
 mod group;
 pub mod mirror;
 pub mod progress;
@@ -13,19 +16,17 @@ mod schemas;
 mod split_keys;
 pub(super) mod stall;
 pub mod target;
+mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{ControlFlow, Range};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::client::{
     Acks, ClientError, Cluster, CommittedOffset, Consumer, DeliveryReport, ErrorCode, Event,
-    Fetched, GroupMetadata, Header, NO_TIMESTAMP, NewRecord, Position, Producer, PushError,
-    TopicWriter, Topics,
+    Position, Producer, TopicInfo, TopicWriter, Topics,
 };
-use crate::records::filter::Predicate;
-use crate::records::record::{HeaderView, RecordView};
 use crate::tools::admin::expiry::ExpiryCheck;
 use crate::tools::checkpoint::CopyCheckpoint;
 use crate::tools::offset_map::OffsetMap;
@@ -33,11 +34,15 @@ use crate::tools::offsets::{self, NO_LEADER_TIMEOUT};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition};
 pub(super) use burst::Burst;
+use checkpoints::CheckpointStore;
+use delivery::{DeliveryState, lock};
 pub use group::check_checkpoint_group;
 use schema_ids::SchemaIdCheck;
 pub use schemas::check_schema_conflicts;
 use split_keys::SplitKeyCheck;
 use stall::StallMonitor;
+pub(super) use write::push;
+pub use write::{Transform, Transformed};
 
 /// The longest wait for records in one poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
@@ -74,21 +79,6 @@ pub enum CopyOutcome {
     Cancelled,
 }
 
-/// State updated by the producer's delivery callback.
-#[derive(Debug, Default)]
-struct DeliveryState {
-    /// Maps target partitions to source partitions, for routes that keep partitions.
-    sources: BTreeMap<TopicPartition, TopicPartition>,
-    offset_maps: BTreeMap<TopicPartition, OffsetMap>,
-    stored: u64,
-    /// The first error of each target topic.
-    failures: BTreeMap<TopicName, ToolError>,
-    /// The target partition and source offset of the first failed record.
-    first_undelivered: Option<(TopicPartition, u64)>,
-    /// Source partitions whose target lost acknowledged records.
-    truncated: BTreeSet<TopicPartition>,
-}
-
 /// Connects a consumer to a producer and tracks the target offset of each record.
 pub struct Copier<'a> {
     from: Endpoint<'a>,
@@ -114,11 +104,11 @@ pub struct Copier<'a> {
     /// The total size of the keys and values sent.
     pub bytes: u64,
     burst: Burst,
-    /// Identifies the filter in the checkpoints of a transactional copy.
-    pub filter_hash: Option<u64>,
-    /// The group to which each transaction commits its source offsets. `None` without transactions.
-    checkpoint_group: Option<GroupMetadata>,
+    /// Gets the source offsets in each transaction. `None` without transactions.
+    checkpoint_store: Option<CheckpointStore>,
     committed_at: Instant,
+    /// The numbers of records and bytes as of the last commit.
+    committed_totals: (u64, u64),
     stall: StallMonitor<'a>,
     /// `None` if the user accepts a loss of records.
     expiry: Option<ExpiryCheck>,
@@ -134,25 +124,29 @@ pub struct Copier<'a> {
 impl<'a> Copier<'a> {
     /// Creates the consumer and the producer.
     ///
-    /// With a transactional id (`txn`), each transaction also commits the source offsets to the
-    /// group of that name. The copy is then exactly-once across restarts, and both endpoints must
-    /// be the same cluster.
-    pub fn new(
+    /// With a `checkpoint_store`, each transaction also commits the source offsets to it. The copy
+    /// is then exactly-once across restarts. This fences earlier runs and loads their checkpoints.
+    fn new(
         from: Endpoint<'a>,
         to: Endpoint<'a>,
-        txn: Option<&str>,
+        mut checkpoint_store: Option<CheckpointStore>,
         reporter: &'a dyn Reporter,
     ) -> Result<Copier<'a>, ToolError> {
-        let delivery_state = Arc::new(Mutex::new(DeliveryState::default()));
+        let progress_topic = checkpoint_store.as_ref().map(|store| store.progress.topic().clone());
+        let delivery_state =
+            Arc::new(Mutex::new(DeliveryState { progress_topic, ..DeliveryState::default() }));
         let shared = Arc::clone(&delivery_state);
         let take = move |deliveries: &DeliveryReport| lock(&shared).on_delivery(deliveries);
-        let producer = match txn {
-            Some(id) => to.wait(Producer::transactional(to.client, id, take))?,
+        let producer = match &checkpoint_store {
+            Some(store) => to.wait(Producer::transactional(to.client, &store.id, take))?,
             None => to.enter(|| Producer::gapless(to.client, take)),
         };
         let consumer = from.enter(|| Consumer::new(from.client));
-        if txn.is_some() {
-            to.wait(producer.begin())?;
+        if let Some(store) = &mut checkpoint_store
+            && let Err(error) = store.open(to, &producer, reporter)
+        {
+            let _ = to.wait(producer.close());
+            return Err(error);
         }
         Ok(Copier {
             from,
@@ -171,8 +165,8 @@ impl<'a> Copier<'a> {
             recreated: BTreeSet::new(),
             bytes: 0,
             burst: Burst::default(),
-            filter_hash: None,
-            checkpoint_group: txn.map(GroupMetadata::of_group),
+            checkpoint_store,
+            committed_totals: (0, 0),
             committed_at: Instant::now(),
             expiry: Some(ExpiryCheck::default()),
             schema_ids: None,
@@ -184,7 +178,7 @@ impl<'a> Copier<'a> {
 
     /// Also copies records that are older than the target's retention, and only warns about those
     /// that the source deletes first.
-    pub fn allow_loss(&mut self) {
+    fn allow_loss(&mut self) {
         self.expiry = None;
     }
 
@@ -206,19 +200,24 @@ impl<'a> Copier<'a> {
     }
 
     /// Returns the source topics that got a gap or were stopped by a schema id since the last call.
-    pub fn take_incomplete(&mut self) -> BTreeMap<TopicName, ToolError> {
+    fn take_incomplete(&mut self) -> BTreeMap<TopicName, ToolError> {
         std::mem::take(&mut self.incomplete)
     }
 
     /// Carries over the record and byte counts of the copier that this one replaces.
     pub(super) fn with_totals_of(mut self, earlier: &Copier<'_>) -> Copier<'a> {
-        self.bytes += earlier.bytes;
-        lock(&self.delivery_state).stored += earlier.stored();
+        let (records, bytes) = match earlier.checkpoint_store {
+            Some(_) => earlier.committed_totals,
+            None => (earlier.stored(), earlier.bytes),
+        };
+        self.bytes += bytes;
+        lock(&self.delivery_state).stored += records;
+        self.committed_totals = (records, bytes);
         self
     }
 
     /// Opens a writer for each route. The map is keyed by source topic.
-    pub fn add_routes(&mut self, routes: &BTreeMap<TopicName, Route>) -> Result<(), ToolError> {
+    fn add_routes(&mut self, routes: &BTreeMap<TopicName, Route>) -> Result<(), ToolError> {
         for (topic, route) in routes {
             let mut writer = self.to.wait(self.producer.topic(&route.to))?;
             // A topic that gained partitions is already assigned, and its checkpoints refer to the
@@ -240,7 +239,7 @@ impl<'a> Copier<'a> {
 
     /// Adds partitions to the assignment, each with a start position and an optional end offset.
     /// `saved` holds earlier checkpoints. Both refer to the topic ids in `as_of`.
-    pub fn assign(
+    fn assign(
         &mut self,
         positions: &[(TopicPartition, Position, Option<Offset>)],
         saved: &BTreeMap<TopicPartition, (Offset, OffsetMap)>,
@@ -271,17 +270,16 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    /// Copies the records that pass `filter` until the end offsets, the deadline or cancellation.
+    /// Copies records until the end offsets, the deadline or cancellation.
     /// `on_progress` receives the number of acknowledged records.
-    pub fn run_until(
+    fn run_until(
         &mut self,
         cancellation: &mut CancellationToken,
         until: Option<Instant>,
-        mut filter: Option<&mut Predicate<'_>>,
+        mut transform: Option<&mut (dyn Transform + '_)>,
         mut on_progress: impl FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
         let mut idle = false;
-        self.stall.cancellation = self.checkpoint_group.as_ref().map(|_| cancellation.clone());
         loop {
             if self.open.is_empty() && !self.follows {
                 return Ok(CopyOutcome::Done);
@@ -290,8 +288,8 @@ impl<'a> Copier<'a> {
                 return Ok(CopyOutcome::Yielded);
             }
             self.check()?;
-            if self.checkpoint_group.is_some() && self.committed_at.elapsed() >= COMMIT_INTERVAL {
-                self.next_transaction()?;
+            if self.checkpoint_store.is_some() && self.committed_at.elapsed() >= COMMIT_INTERVAL {
+                self.commit()?;
             }
             on_progress(self.stored());
 
@@ -316,7 +314,7 @@ impl<'a> Copier<'a> {
                 }
                 Some(Event::Records(fetched)) => {
                     idle = false;
-                    self.write(&fetched, filter.as_deref_mut())?;
+                    self.write(&fetched, transform.as_deref_mut())?;
                     self.reached(fetched.tp(), fetched.next_offset());
                     self.burst.flush_if_full(&self.producer, &self.stall)?;
                 }
@@ -393,125 +391,6 @@ impl<'a> Copier<'a> {
         self.ends.get(tp).copied().flatten()
     }
 
-    /// Handles a truncation of the source or a gap in it, if one precedes the fetched records.
-    fn check_continuity(
-        &mut self,
-        fetched: &Fetched,
-        end: Option<Offset>,
-    ) -> Result<(), ToolError> {
-        let tp = fetched.tp();
-        if let Some(rewound) = fetched.rewound() {
-            if self.checkpoint_group.is_some() {
-                return Err(source_truncated(tp, rewound.end));
-            }
-            // Records from before the truncation may still be in flight.
-            self.flush()?;
-            if let Some(offset_map) = lock(&self.delivery_state).offset_maps.get_mut(tp) {
-                offset_map.rewind(rewound.start);
-            }
-        }
-
-        if let Some(skipped) = fetched.skipped() {
-            self.on_gap(tp, skipped.start..skipped.end.min(end.unwrap_or(skipped.end)));
-        }
-        Ok(())
-    }
-
-    /// Passes the fetched records to the producer. Stops at the end offset, or at the first record
-    /// that cannot be copied.
-    fn write(
-        &mut self,
-        fetched: &Fetched,
-        mut filter: Option<&mut Predicate<'_>>,
-    ) -> Result<(), ToolError> {
-        let tp = fetched.tp();
-        let end = self.end(tp);
-        if self.writers.contains_key(&tp.topic) {
-            self.check_continuity(fetched, end)?;
-        }
-
-        let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
-        offsets::warn_rewound(self.reporter, fetched);
-        let mut bytes = 0;
-        // Only a record that is older than all checked ones needs another check.
-        let mut oldest_checked = ExpiryCheck::checked_before();
-        let mut conflict = None;
-        let flow = fetched.for_each(|record| {
-            if end.is_some_and(|end| end <= record.offset) {
-                return ControlFlow::Break(Ok(()));
-            }
-            if let Some(filter) = &mut filter {
-                match filter(&RecordView::of(fetched, record, &HeaderView::all(record))) {
-                    Ok(true) => {}
-                    Ok(false) => return ControlFlow::Continue(()),
-                    Err(error) => return ControlFlow::Break(Err(error)),
-                }
-            }
-
-            if let Some(expiry) = &mut self.expiry
-                && let Some(time) = record.timestamp.filter(|time| *time < oldest_checked)
-            {
-                let source = Some((self.from, &tp.topic));
-                if let Err(error) = expiry.check(source, (self.to, &route.to), time) {
-                    let position = (tp.clone(), record.offset.get().unsigned_abs());
-                    lock(&self.delivery_state).first_undelivered.get_or_insert(position);
-                    return ControlFlow::Break(Err(not_copied(tp, record.offset, error)));
-                }
-                oldest_checked = time;
-            }
-
-            if let (Some(split_keys), Some(key)) = (&mut self.split_keys, record.key)
-                && let Err(error) = split_keys.check(tp, key)
-            {
-                return ControlFlow::Break(Err(error));
-            }
-
-            let headers: Vec<Header<'_>> = record.headers.collect();
-            let new = NewRecord {
-                key: record.key,
-                value: record.value,
-                headers: &headers,
-                timestamp: Some(record.timestamp.unwrap_or(NO_TIMESTAMP)),
-                partition: route.keeps_partitions.then_some(tp.partition),
-            };
-            if let Some(schema_ids) = &mut self.schema_ids {
-                match schema_ids.conflict(&new) {
-                    Ok(None) => {}
-                    Ok(Some(reason)) => {
-                        conflict = Some((record.offset, reason));
-                        return ControlFlow::Break(Ok(()));
-                    }
-                    Err(error) => {
-                        let error = ToolError::from(error).context("cannot compare schema ids");
-                        return ControlFlow::Break(Err(error));
-                    }
-                }
-            }
-
-            bytes +=
-                (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
-            self.burst.add(&new);
-            // Keep the codec. Uncompressed records need more space and may exceed the target's size
-            // limit.
-            writer.set_compression(record.batch.compression);
-            match push(writer, (&self.producer, &self.stall), &new, tp, record.offset) {
-                Ok(()) => ControlFlow::Continue(()),
-                Err(error) => ControlFlow::Break(Err(error)),
-            }
-        })?;
-        self.bytes += bytes;
-        if let Some((offset, reason)) = conflict {
-            // The checkpoint stays at this end, so the next run starts at the same record.
-            self.ends.insert(tp.clone(), Some(offset));
-            self.incomplete.insert(tp.topic.clone(), schema_conflict(tp, offset, &reason));
-        }
-
-        if let ControlFlow::Break(Err(failure)) = flow {
-            lock(&self.delivery_state).failures.entry(route.to.clone()).or_insert(failure);
-        }
-        self.check()
-    }
-
     /// Returns the assigned source partitions.
     pub(super) fn partitions(&self) -> BTreeSet<TopicPartition> {
         self.ends.keys().cloned().collect()
@@ -524,7 +403,7 @@ impl<'a> Copier<'a> {
 
     /// Refreshes metadata to detect deleted targets, including idle ones. Changes nothing if the
     /// request fails or times out.
-    pub fn refresh_targets(&mut self, within: Duration) {
+    fn refresh_targets(&mut self, within: Duration) {
         let names: Vec<TopicName> = self.targets.values().map(|(name, _)| name.clone()).collect();
         let requested = async {
             tokio::time::timeout(within, self.to.client.metadata(Topics::Named(&names))).await
@@ -540,7 +419,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Returns the assigned source topics whose target was deleted or recreated.
-    pub fn topics_with_deleted_target(&self) -> BTreeSet<TopicName> {
+    fn topics_with_deleted_target(&self) -> BTreeSet<TopicName> {
         let read: BTreeSet<&TopicName> = self.ends.keys().map(|tp| &tp.topic).collect();
         // A broker may not know a new topic yet. Only follow mode trusts the error, because it can
         // restart the topic safely.
@@ -651,11 +530,8 @@ impl<'a> Copier<'a> {
         Ok(self.stall.wait_for_all(self.producer.flush())??)
     }
 
-    /// Flushes and commits the open transaction, if any. Returns the next source offset and the
-    /// offset map of each partition.
-    pub fn checkpoint(
-        &mut self,
-    ) -> Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>, ToolError> {
+    /// Flushes, and returns the next source offset and the offset map of each partition.
+    fn checkpoint(&mut self) -> Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>, ToolError> {
         self.flush()?;
         self.check()?;
         let delivery_state = lock(&self.delivery_state);
@@ -672,39 +548,42 @@ impl<'a> Copier<'a> {
                 Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, at)))
             });
 
-        let checkpoints: BTreeMap<TopicPartition, (Offset, OffsetMap)> = checkpoints.collect_map();
-        drop(delivery_state);
-        if let Some(group) = &self.checkpoint_group {
+        Ok(checkpoints.collect_map())
+    }
+
+    /// Flushes. With a transactional id, commits the records together with their source offsets
+    /// and begins the next transaction. An idle copy sends nothing.
+    fn commit(&mut self) -> Result<(), ToolError> {
+        let checkpoints = self.checkpoint()?;
+        let Some(store) = &mut self.checkpoint_store else { return Ok(()) };
+        let mut offsets = Vec::new();
+        let mut keeps_partitions = false;
+        for (tp, (offset, offset_map)) in checkpoints {
+            let Some((_, route)) = self.writers.get(&tp.topic) else { continue };
+            keeps_partitions = route.keeps_partitions;
             // Store both topic ids, because a topic may be recreated before the commit.
-            let committed = |tp: &TopicPartition, offset, offset_map: &OffsetMap| {
-                let end_min = Some(offset_map.end_min()).filter(|end| *end > Offset::ZERO);
-                let note = |(_, route): &(_, Route)| CopyCheckpoint {
-                    to: route.to.clone(),
-                    target: offset_map.target,
-                    source: offset_map.topic,
-                    end_min,
-                    filter_hash: self.filter_hash,
-                };
-                let metadata = self
-                    .writers
-                    .get(&tp.topic)
-                    .map(|writer| note(writer).to_string())
-                    .unwrap_or_default();
-                CommittedOffset { offset, epoch: offset_map.epoch, metadata }
+            let checkpoint = CopyCheckpoint {
+                to: route.to.clone(),
+                target: offset_map.target,
+                source: offset_map.topic,
+                end_min: Some(offset_map.end_min()).filter(|end| *end > Offset::ZERO),
+                filter_hash: store.filter_hash,
             };
-            let offsets: Vec<_> = checkpoints
-                .iter()
-                .map(|(tp, (at, offset_map))| (tp.clone(), committed(tp, *at, offset_map)))
-                .collect();
-            self.to.wait(async {
-                if !offsets.is_empty() {
-                    self.producer.send_offsets(group, &offsets).await?;
-                }
-                self.producer.commit().await
-            })?;
-            self.committed_at = Instant::now();
+            let metadata = checkpoint.to_string();
+            offsets.push((tp, CommittedOffset { offset, epoch: offset_map.epoch, metadata }));
         }
-        Ok(checkpoints)
+        // Records must not be committed without the offset of each partition.
+        if offsets.len() < self.ends.len() {
+            let target = self.targets.values().next().expect("an assigned topic has a route");
+            return Err(target_deleted(&target.0));
+        }
+
+        if store.put(&offsets, keeps_partitions)? {
+            store.commit(&self.producer, &self.stall, &offsets)?;
+            self.committed_at = Instant::now();
+            self.committed_totals = (self.stored(), self.bytes);
+        }
+        Ok(())
     }
 
     /// Flushes after a failure and returns checkpoints for the delivered records. This requires
@@ -750,31 +629,21 @@ impl<'a> Copier<'a> {
         (at, offset_map)
     }
 
-    /// Locates the current group coordinator by sending an offset and aborting the transaction.
-    /// Call it before copying any record. A deposed coordinator may serve stale offsets, but cannot
-    /// accept a commit.
-    pub fn verify_coordinator(&self, tp: &TopicPartition) -> Result<(), ClientError> {
-        let Some(group) = &self.checkpoint_group else { return Ok(()) };
-        self.to.wait(async {
-            self.producer
-                .send_offsets(group, &[(tp.clone(), CommittedOffset::at(Offset::ZERO))])
-                .await?;
-            self.producer.abort().await?;
-            self.producer.begin().await
-        })
-    }
-
-    /// Commits the open transaction and begins the next one.
-    pub fn next_transaction(&mut self) -> Result<(), ToolError> {
-        self.checkpoint()?;
-        Ok(self.to.wait(self.producer.begin())?)
-    }
-
     /// Closes the producer and aborts any open transaction. If that fails, the transaction times
     /// out on the broker.
     pub fn abort(self) {
         let _ = self.to.wait(self.producer.close());
     }
+}
+
+/// Compares topic ids too, because clusters started from one container image share a cluster id.
+fn is_same_cluster(source: &Cluster, target: &Cluster) -> bool {
+    let is_on_both = |topic: &TopicInfo| {
+        target.topics.get(&topic.name).is_some_and(|existing| existing.id == topic.id)
+    };
+    source.id.is_some()
+        && source.id == target.id
+        && (source.topics.is_empty() || source.topics.values().any(is_on_both))
 }
 
 /// Fails if the target client uses `acks=0`.
@@ -789,31 +658,13 @@ pub fn require_acks(to: Endpoint<'_>) -> Result<(), ToolError> {
 }
 
 /// Returns the error for a target topic that was deleted during the run.
-pub fn target_deleted(topic: &TopicName) -> ToolError {
+fn target_deleted(topic: &TopicName) -> ToolError {
     ToolError::new(
         ToolErrorKind::TargetDeleted,
         format!(
             "target topic '{topic}' was deleted during the run, along with the records copied so \
              far"
         ),
-    )
-}
-
-/// Returns the error for a record that did not pass the [`ExpiryCheck`].
-fn not_copied(tp: &TopicPartition, offset: Offset, error: ToolError) -> ToolError {
-    let error = error.context(format!("cannot copy {tp} from offset {offset}"));
-    if !matches!(error.kind, ToolErrorKind::RecordExpired) {
-        return error;
-    }
-    error.hint("give the target retention.ms=-1, or copy anyway with --allow-loss")
-}
-
-/// Returns the error for a record whose schema id may mean another schema in the target.
-fn schema_conflict(tp: &TopicPartition, offset: Offset, reason: &str) -> ToolError {
-    let message = format!("cannot mirror {tp} from offset {offset}: {reason}");
-    ToolError::new(ToolErrorKind::SchemaConflict, message).hint(
-        "encode them again with 'klog consume -s auto -J | klog produce -J --value-schema', or \
-         pass --keep-schema-ids and decode them with the source's registry",
     )
 }
 
@@ -830,14 +681,6 @@ pub(super) fn source_gap(tp: &TopicPartition, skipped: Range<Offset>) -> Option<
     Some(ToolError::new(ToolErrorKind::SourceGap, message).hint(hint))
 }
 
-/// Returns the error for a target partition that lost acknowledged records.
-fn target_truncated(tp: &TopicPartition, end_min: Offset) -> ToolError {
-    ToolError::new(
-        ToolErrorKind::TargetTruncated,
-        format!("{tp} has lost records in the target: its end offset was {end_min}"),
-    )
-}
-
 /// Returns the error for a source partition that was truncated below a transactional copy's
 /// checkpoint.
 fn source_truncated(tp: &TopicPartition, copied_to: Offset) -> ToolError {
@@ -848,76 +691,4 @@ fn source_truncated(tp: &TopicPartition, copied_to: Offset) -> ToolError {
     let hint =
         "if the source was truncated, copy into a new topic: new records reuse the lost offsets";
     ToolError::new(ToolErrorKind::SourceTruncated, message).hint(hint)
-}
-
-/// Passes a record to the producer, and waits while its buffer is full. `tp` and `offset` are the
-/// record's position in the source.
-pub(super) fn push(
-    writer: &mut TopicWriter,
-    (producer, stall): (&Producer, &StallMonitor<'_>),
-    new: &NewRecord<'_>,
-    tp: &TopicPartition,
-    offset: Offset,
-) -> Result<(), ToolError> {
-    let tag = offset.get().unsigned_abs();
-    let pushed = loop {
-        match writer.push(new, tag) {
-            Err(PushError::Full { bytes_len }) => {
-                stall.wait_for_some(producer.wait_for_capacity(bytes_len))?
-            }
-            Err(PushError::Closed) => return Err(writer.close_reason().into()),
-            pushed => break pushed,
-        }
-    };
-    pushed.map(drop).map_err(|error| {
-        ToolError::new(ToolErrorKind::RecordRejected, format!("{tp} offset {offset}: {error}"))
-    })
-}
-
-impl DeliveryState {
-    fn on_delivery(&mut self, deliveries: &DeliveryReport) {
-        let failed = match deliveries.outcome() {
-            Ok(_) => self.on_acknowledged(deliveries).err(),
-            Err(error) => {
-                let offset = deliveries.tags().next().unwrap_or_default();
-                self.first_undelivered.get_or_insert_with(|| (deliveries.tp().clone(), offset));
-                Some(failure(deliveries, offset, error))
-            }
-        };
-        if let Some(failure) = failed {
-            self.failures.entry(deliveries.tp().topic.clone()).or_insert(failure);
-        }
-    }
-
-    /// Updates the offset map. Fails if the target reuses offsets, as after an unclean election;
-    /// the loss cannot be detected later.
-    fn on_acknowledged(&mut self, deliveries: &DeliveryReport) -> Result<(), ToolError> {
-        self.stored += deliveries.records_count();
-        let Some(tp) = self.sources.get(deliveries.tp()) else { return Ok(()) };
-        let offset_map = self.offset_maps.entry(tp.clone()).or_default();
-        for (tag, target) in deliveries.offsets() {
-            // The tag is the source's offset.
-            let source = i64::try_from(tag).ok().and_then(Offset::new).unwrap_or_default();
-            // A retried batch may be acknowledged after later batches.
-            if target < offset_map.end_min() && offset_map.source_end() <= Some(source) {
-                self.truncated.insert(tp.clone());
-                return Err(target_truncated(deliveries.tp(), offset_map.end_min()));
-            }
-            offset_map.record(source, target);
-        }
-        Ok(())
-    }
-}
-
-fn failure(deliveries: &DeliveryReport, offset: u64, error: &ClientError) -> ToolError {
-    let fate =
-        if deliveries.may_be_stored() { "may not have been written" } else { "was not written" };
-    ToolError::new(
-        ToolErrorKind::Delivery(Box::new(error.duplicate())),
-        format!("{}: the record at source offset {offset} {fate}: {error}", deliveries.tp()),
-    )
-}
-
-fn lock(delivery_state: &Mutex<DeliveryState>) -> MutexGuard<'_, DeliveryState> {
-    delivery_state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use siphasher::sip::SipHasher;
 
+use super::stall::StallMonitor;
 use crate::client::{
     ClientError, ErrorCode, Isolation, NewRecord, NewTopic, Producer, PushError, TopicWriter,
 };
@@ -15,7 +16,7 @@ use crate::tools::admin::state_topics::PROGRESS_PREFIX;
 use crate::tools::admin::topic_config::{Configs, policy_of};
 use crate::tools::read::blocking::read_records;
 use crate::tools::read::range_reader::Ranges;
-use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 /// The key of the record that each run writes first. Its value identifies the run.
@@ -36,6 +37,8 @@ pub struct ProgressStore {
     /// The offset of this run's latest committed start record.
     started_at: Option<Offset>,
     writer: Option<TopicWriter>,
+    /// Lets [`Self::open`] give up on a cluster that does not acknowledge.
+    pub cancellation: Option<CancellationToken>,
 }
 
 impl ProgressStore {
@@ -47,6 +50,18 @@ impl ProgressStore {
             run_id: format!("{:016x}", fastrand::u64(..)),
             started_at: None,
             writer: None,
+            cancellation: None,
+        }
+    }
+
+    /// Returns a store that is not open, for another producer of this run.
+    pub(super) fn for_same_run(&self) -> ProgressStore {
+        ProgressStore {
+            tp: self.tp.clone(),
+            run_id: self.run_id.clone(),
+            started_at: self.started_at,
+            writer: None,
+            cancellation: self.cancellation.clone(),
         }
     }
 
@@ -90,8 +105,10 @@ impl ProgressStore {
         // that earlier runs wrote. A listed end offset could come from a deposed leader.
         endpoint.wait(producer.begin())?;
         let start = self.record(START_KEY, Some(&self.run_id));
-        let (_, stored) = endpoint.wait(writer.send(&start))?;
-        endpoint.wait(producer.commit())?;
+        let mut stall = StallMonitor::new(endpoint, producer.retry_status(), reporter);
+        stall.cancellation = self.cancellation.clone();
+        let (_, stored) = stall.wait_for_all(writer.send(&start))??;
+        stall.wait_for_all(producer.commit())??;
         self.started_at = stored.base_offset;
         self.writer = Some(writer);
         self.read(endpoint, stored.base_offset, reporter)
@@ -189,6 +206,29 @@ impl ProgressStore {
 pub fn is_fenced(error: &ClientError) -> bool {
     matches!(error, ClientError::Fenced { .. })
         || matches!(error.code(), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced))
+}
+
+/// Returns whether a new producer may succeed after a transaction has failed with `error`, provided
+/// that the store is not superseded.
+pub fn is_recoverable(error: &ClientError) -> bool {
+    use ErrorCode::{
+        InvalidProducerIdMapping, InvalidTxnState, OutOfOrderSequenceNumber, TransactionAbortable,
+        UnknownProducerId,
+    };
+    let has_lost_its_state = matches!(
+        error.code(),
+        Some(
+            InvalidProducerIdMapping
+                | InvalidTxnState
+                | OutOfOrderSequenceNumber
+                | TransactionAbortable
+                | UnknownProducerId
+        )
+    );
+    has_lost_its_state
+        || error.is_retriable()
+        || is_fenced(error)
+        || matches!(error, ClientError::Undecided { .. })
 }
 
 pub(super) fn topic_exists(endpoint: Endpoint<'_>, name: &TopicName) -> Result<bool, ClientError> {

@@ -1,48 +1,67 @@
 //! Decides where a copy of one topic starts, from the checkpoints of earlier runs.
 //!
-//! [`CopyPlan::new`] checks those checkpoints without changing anything. The caller then creates
-//! the target if it is missing. [`CopyPlan::start`] reads the checkpoints again, now that the
-//! copier has fenced earlier runs, and assigns the remaining offsets.
+//! [`CopyPlan::new`] checks those checkpoints without changing anything. [`CopyPlan::copier`] fences
+//! earlier runs, and the caller then creates the target if it is missing. [`CopyPlan::start`] uses
+//! the checkpoints as they are after the fencing, and assigns the remaining offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::checkpoints::{CheckpointStore, Checkpoints, Saved};
+use super::delivery::target_truncated;
 use super::group::check_checkpoint_group;
+use super::progress::ProgressStore;
 use super::split_keys::SplitKeyCheck;
-use super::{Copier, Route, source_truncated, target_truncated};
-use crate::client::{ClientError, Cluster, CommittedOffset, Position, TopicInfo, Topics};
+use super::{Copier, Route, is_same_cluster, source_truncated};
+use crate::client::{
+    ClientError, Cluster, CommittedOffset, ErrorCode, Position, TopicInfo, Topics,
+};
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
 use crate::records::text::shell_quote;
 use crate::tools::admin::topic_config::policy_of;
 use crate::tools::checkpoint::{CheckpointOwner, CopyCheckpoint};
 use crate::tools::offset_map::OffsetMap;
-use crate::tools::offsets::{self, Watermarks};
+use crate::tools::offsets::Watermarks;
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::time_range;
-use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
+use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
-/// The committed source offsets of earlier runs.
-type Checkpoints = BTreeMap<TopicPartition, CommittedOffset>;
-
-/// What to copy, within one cluster.
+/// What to copy.
 #[derive(Clone, Copy, Debug)]
 pub struct CopyParams<'a> {
     /// The source topic.
     pub from: &'a TopicName,
     /// The target topic.
     pub to: &'a TopicName,
-    /// The transactional id, which also names the group with the checkpoints.
+    /// The transactional id, under which the checkpoints are stored.
     pub txn: Option<&'a str>,
     /// The offsets or times to copy.
     pub range: OffsetRange,
-    /// Identifies the selection of records. `None` if all are selected.
+    /// Identifies the selection and the edits of records. `None` if all are copied as they are.
     pub filter_hash: Option<u64>,
+    /// Whether the keys of records may be edited.
+    pub edits_keys: bool,
     /// False if only the target topic is to be created.
     pub copies_records: bool,
+    /// Whether to continue past the current end of the source.
+    pub follows: bool,
+    /// Whether to copy even if the target would lose records.
+    pub allows_loss: bool,
+    /// Applies only between two clusters.
+    pub schema_ids: SchemaIds,
     /// How long to wait for the transactions that are open in the source.
     pub timeout: Duration,
+}
+
+/// What a copy does about the schema ids in records.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SchemaIds {
+    /// It stops before an id that has another schema in the target's `_schemas`.
+    Compare,
+    /// Nothing. The user or the caller's transform is responsible.
+    Ignore,
 }
 
 /// Why a copy cannot start or resume.
@@ -67,7 +86,7 @@ pub enum ResumeError {
     /// records that they left out.
     #[error(
         "cannot resume the copy of {0}: earlier runs with this transactional id used a different \
-         filter"
+         filter or expression"
     )]
     FilterChanged(TopicName),
     /// A request failed.
@@ -86,151 +105,259 @@ pub struct CopyPlan<'a> {
     pub existing_target: Option<TopicInfo>,
     /// Whether an earlier run with this transactional id copied the source into that target.
     pub resumes: bool,
-    params: CopyParams<'a>,
-    tps: Vec<TopicPartition>,
+    /// Whether both topics are in one cluster.
+    pub shares_cluster: bool,
+    pub(super) params: CopyParams<'a>,
+    /// Whether earlier runs have left checkpoints. Without them, this run would copy records again.
+    pub(super) has_checkpoints: bool,
     /// The metadata that the source's offsets belong to.
-    as_of: Arc<Cluster>,
-    endpoint: Endpoint<'a>,
-    reporter: &'a dyn Reporter,
+    pub(super) as_of: Arc<Cluster>,
+    pub(super) from: Endpoint<'a>,
+    pub(super) to: Endpoint<'a>,
+    pub(super) reporter: &'a dyn Reporter,
 }
 
 impl<'a> CopyPlan<'a> {
-    /// Looks up both topics and the checkpoints.
+    /// Looks up the target and the checkpoints. `source` must be current metadata.
     pub fn new(
-        endpoint: Endpoint<'a>,
+        (from, source): (Endpoint<'a>, TopicInfo),
+        to: Endpoint<'a>,
         params: CopyParams<'a>,
         reporter: &'a dyn Reporter,
     ) -> Result<CopyPlan<'a>, ResumeError> {
-        let CopyParams { from, to, .. } = params;
-        let client = endpoint.client;
-        let source = endpoint.wait(client.refresh_topic(from, false))?;
-        let tps = endpoint.wait(offsets::list_partitions(client, from.as_str(), None))?;
-        let as_of = client.cluster();
-        let metadata = endpoint.wait(client.metadata(Topics::Named(std::slice::from_ref(to))))?;
-        let existing_target = metadata.topics.get(to).cloned();
-
-        if let Some(id) = params.txn {
-            let is_own = |checkpoint: &str| {
-                checkpoint == to.as_str()
-                    || CheckpointOwner::of(checkpoint) == Some(CheckpointOwner::Copy)
-            };
-            check_checkpoint_group(endpoint, ("--txn", id), |topic| topic == from, is_own)?;
+        let as_of = from.client.cluster();
+        let names = [params.to.clone(), params.from.clone()];
+        let names = if params.from == params.to { &names[..1] } else { &names[..] };
+        let metadata = to.wait(to.client.metadata(Topics::Named(names)))?;
+        let shares_cluster =
+            std::ptr::eq(from.client, to.client) || is_same_cluster(&as_of, &metadata);
+        if shares_cluster && params.from == params.to {
+            return Err(ToolError::invalid("cannot copy a topic to itself").into());
         }
 
         let mut plan = CopyPlan {
             source,
-            existing_target,
+            existing_target: metadata.topics.get(params.to).cloned(),
             resumes: false,
+            shares_cluster,
             params,
-            tps,
+            has_checkpoints: false,
             as_of,
-            endpoint,
+            from,
+            to,
             reporter,
         };
-        let Some(id) = plan.earlier_id() else { return Ok(plan) };
-        let checkpoints = plan.fetch_checkpoints(id)?;
-        let matching = plan.matching(checkpoints.clone());
-        plan.check_filter(&matching)?;
-        plan.resumes = matching.keys().any(|tp| tp.topic == *from);
-        if !plan.resumes
-            && let Some(other) = plan.other_target(&checkpoints)
-        {
-            return Err(ResumeError::OtherTarget {
+        if let Some(id) = params.txn {
+            plan.check_earlier_runs(id)?;
+        }
+        Ok(plan)
+    }
+
+    fn check_earlier_runs(&mut self, id: &str) -> Result<(), ResumeError> {
+        let CopyParams { from, to, .. } = self.params;
+        if self.shares_cluster {
+            let is_own = |checkpoint: &str| {
+                checkpoint == to.as_str()
+                    || CheckpointOwner::of(checkpoint) == Some(CheckpointOwner::Copy)
+            };
+            check_checkpoint_group(self.to, ("--txn", id), |topic| topic == from, is_own)?;
+        }
+
+        let saved =
+            self.checkpoint_store(id, ProgressStore::new(id)).peek(self.to, self.reporter)?;
+        let other_target = self.other_target(&saved.checkpoints);
+        let Some(target) = &self.existing_target else {
+            if let Some(other) = other_target {
+                self.reporter.warn(&format!(
+                    "this transactional id tracked the copy of {from} to {other}, which this one \
+                     replaces; use one id per target"
+                ));
+            }
+            return Ok(());
+        };
+
+        // A run may have been killed between creating the target and its first checkpoint.
+        let was_created = saved.claims(from, to) && self.is_empty(target)?;
+        let matching = self.matching(saved.checkpoints);
+        self.check_filter(&matching)?;
+        self.has_checkpoints = matching.keys().any(|tp| tp.topic == *from);
+        self.resumes = self.has_checkpoints || was_created;
+        match other_target {
+            Some(other) if !self.resumes => Err(ResumeError::OtherTarget {
                 id: id.to_owned(),
                 from: from.clone(),
                 to: to.clone(),
                 other,
-            });
+            }),
+            Some(_) | None => Ok(()),
         }
-        Ok(plan)
+    }
+
+    fn is_empty(&self, target: &TopicInfo) -> Result<bool, ClientError> {
+        let watermarks = self.to.watermarks(&partitions_of(target))?.require_all()?;
+        Ok(watermarks.end_offsets().all(|(_, end)| end == Offset::ZERO))
+    }
+
+    pub(super) fn checkpoint_store(&self, id: &str, progress: ProgressStore) -> CheckpointStore {
+        let mut store = CheckpointStore::new(id, progress);
+        store.filter_hash = self.params.filter_hash;
+        // A group can have offsets only for topics of its own cluster.
+        store.has_group = self.shares_cluster;
+        store
     }
 
     /// Waits until all selected records that the source has now can be read. Call it before the
     /// target is created, so that a timeout or an unresponsive source leaves nothing behind.
     pub fn wait_for_source(&self) -> Result<(), ToolError> {
-        let CopyParams { range, timeout, copies_records, .. } = self.params;
-        if !copies_records {
+        let CopyParams { range, timeout, copies_records, follows, .. } = self.params;
+        if !copies_records || follows {
             return Ok(());
         }
-        let client = self.endpoint.client;
+        let tps = partitions_of(&self.source);
         let wait =
-            log_end::wait_until_readable(client, &self.tps, range.to, timeout, self.reporter);
-        self.endpoint.wait(wait)?.pop_first().map_or(Ok(()), |(_, error)| Err(error))
+            log_end::wait_until_readable(self.from.client, &tps, range.to, timeout, self.reporter);
+        self.from.wait(wait)?.pop_first().map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// Warns if a copy into a new target will overwrite the checkpoints of another copy. Does
-    /// nothing if they cannot be fetched.
-    pub fn warn_other_target(&self) {
-        let Some(id) = self.params.txn else { return };
-        let Ok(checkpoints) = self.fetch_checkpoints(id) else { return };
-        if let Some(other) = self.other_target(&checkpoints) {
-            let from = self.params.from;
-            self.reporter.warn(&format!(
-                "this transactional id tracked the copy of {from} to {other}, which can no longer \
-                 be resumed; use one id per target"
-            ));
+    /// Returns the source offsets that a first run would read.
+    pub fn ranges(&self) -> Result<Ranges, ClientError> {
+        self.resolve_ranges(&self.source_watermarks()?, true)
+    }
+
+    /// Creates the copier, and fences earlier runs. Call it before the target is created, so that a
+    /// rejected transactional id leaves no target behind. `replicas` is the target's replication
+    /// factor.
+    pub fn copier(
+        &self,
+        replicas: Option<i16>,
+        cancellation: &CancellationToken,
+    ) -> Result<Copier<'a>, ToolError> {
+        let store = self.params.txn.map(|id| {
+            let mut progress = ProgressStore::new(id);
+            progress.cancellation = Some(cancellation.clone());
+            let mut store = self.checkpoint_store(id, progress);
+            store.replicas = replicas;
+            store
+        });
+        let mut copier = self.new_copier(store)?;
+        if self.existing_target.is_none()
+            && let Some(store) = &mut copier.checkpoint_store
+        {
+            store.claim(self.params.from, self.params.to)?;
+            store.commit(&copier.producer, &copier.stall, &[])?;
         }
+        Ok(copier)
+    }
+
+    pub(super) fn new_copier(
+        &self,
+        store: Option<CheckpointStore>,
+    ) -> Result<Copier<'a>, ToolError> {
+        let cancellation = store.as_ref().and_then(|store| store.progress.cancellation.clone());
+        let mut copier = Copier::new(self.from, self.to, store, self.reporter)?;
+        copier.stall.cancellation = cancellation;
+        if self.params.allows_loss {
+            copier.allow_loss();
+        }
+        if self.params.schema_ids == SchemaIds::Compare && !self.shares_cluster {
+            copier.check_schema_ids();
+        }
+        Ok(copier)
     }
 
     /// Assigns the offsets that are left to `copier`, and returns their number. With a
-    /// transactional id, also commits the first checkpoint. The target must exist by now.
-    pub fn start(
-        &self,
-        copier: &mut Copier<'_>,
-        target_partitions: usize,
-    ) -> Result<i64, ResumeError> {
-        let CopyParams { from, to, txn, .. } = self.params;
-        let keeps_partitions = target_partitions == self.source.partitions.len();
-        let route = Route { to: to.clone(), keeps_partitions };
-        copier.add_routes(&BTreeMap::from([(from.clone(), route)]))?;
+    /// transactional id, also commits the first checkpoint.
+    pub fn start(&self, copier: &mut Copier<'_>, target: &TopicInfo) -> Result<i64, ResumeError> {
+        let CopyParams { from, txn, follows, .. } = self.params;
+        let saved = self.reload_checkpoints(copier)?;
+        let checkpoints = &saved.checkpoints;
+        self.check_filter(checkpoints)?;
+        self.add_route(copier, &saved, target.partitions.len())?;
 
-        let checkpoints = self.reload_checkpoints(copier)?;
-        // Every run commits an offset for each source partition.
-        let earlier_count = checkpoints.keys().filter(|tp| tp.topic == *from).count();
-        if earlier_count > 0 && keeps_partitions != (earlier_count == target_partitions) {
-            self.check_moved_keys(copier)?;
-        }
-        if !keeps_partitions && self.tps.len() > 1 && self.protects_compacted_target(copier)? {
-            copier.split_keys = Some(SplitKeyCheck::default());
-        }
-        self.check_filter(&checkpoints)?;
-        copier.filter_hash = self.params.filter_hash;
-
-        let ends = self.check_source(copier, &checkpoints)?;
+        let ends = self.check_source(copier, checkpoints)?;
         let offset_maps = match txn {
-            Some(id) => self.check_target(id, &checkpoints)?,
+            Some(id) => self.check_target(id, checkpoints)?,
             None => BTreeMap::new(),
         };
-        let ranges = self.resolve_ranges(&ends, earlier_count == 0)?;
+        let is_first_run = checkpoints.keys().all(|tp| tp.topic != *from);
+        let ranges = self.resolve_ranges(&ends, is_first_run)?;
 
         let mut total = 0;
         let mut positions = Vec::new();
-        for tp in &self.tps {
-            let Some(range) = ranges.get(tp) else { continue };
+        for (tp, range) in &ranges {
             let checkpoint = checkpoints.get(tp);
             let [start, end] = [range.start, range.end]
                 .map(|offset| checkpoint.map_or(offset, |at| at.offset.max(offset)));
             total += (end - start).get();
             // Partitions with nothing to copy are needed only for their checkpoints.
-            if txn.is_some() || start != end {
+            if txn.is_some() || follows || start != end {
                 let epoch = checkpoint.filter(|at| at.offset == start).and_then(|at| at.epoch);
-                positions.push((tp.clone(), Position::resumed(start, epoch), Some(end)));
+                let end = (!follows).then_some(end);
+                positions.push((tp.clone(), Position::resumed(start, epoch), end));
             }
         }
         copier.assign(&positions, &offset_maps, &self.as_of)?;
 
         if txn.is_some() {
             // The first checkpoint tells later runs that this copy owns the target.
-            copier.next_transaction()?;
+            copier.commit()?;
         }
         Ok(total)
     }
 
-    /// Fails if keys that move to another partition would keep old values in a compacted target.
-    fn check_moved_keys(&self, copier: &Copier<'_>) -> Result<(), ResumeError> {
+    /// Decides whether records keep their partition, which must not change between runs.
+    fn add_route(
+        &self,
+        copier: &mut Copier<'_>,
+        saved: &Saved,
+        mut target_count: usize,
+    ) -> Result<(), ResumeError> {
+        let CopyParams { from, to, follows, edits_keys, .. } = self.params;
+        let source_count = self.source.partitions.len();
+        // Every run commits an offset for each source partition.
+        let earlier_count = saved.checkpoints.keys().filter(|tp| tp.topic == *from).count();
+        let stored = saved.keeps_partitions(from);
+        let kept = stored.or((earlier_count > 0).then_some(earlier_count == target_count));
+        if follows && kept == Some(true) && target_count < source_count {
+            self.grow_target(source_count)?;
+            target_count = source_count;
+        }
+
+        let keeps_partitions = target_count == source_count && stored != Some(false);
+        if kept.is_some_and(|kept| kept != keeps_partitions) {
+            self.check_moved_keys(copier, if target_count > source_count { to } else { from })?;
+        }
+        let may_merge = (!keeps_partitions || edits_keys) && (source_count > 1 || follows);
+        if may_merge && self.protects_compacted_target(copier)? {
+            copier.split_keys = Some(SplitKeyCheck::default());
+        }
+        let route = Route { to: to.clone(), keeps_partitions };
+        Ok(copier.add_routes(&BTreeMap::from([(from.clone(), route)]))?)
+    }
+
+    /// Gives the target as many partitions as the source has now.
+    pub(super) fn grow_target(&self, count: usize) -> Result<(), ToolError> {
         let CopyParams { from, to, .. } = self.params;
+        let client = self.to.client;
+        let wanted = i32::try_from(count).unwrap_or(i32::MAX);
+        match self.to.wait(client.admin().create_partitions(to, wanted, &[], false)) {
+            Ok(()) => self.reporter.info(&format!("{to} now has {count} partitions, like {from}")),
+            // Someone else, or an earlier attempt, has added them.
+            Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) => {}
+            Err(error) => {
+                let context = format!("cannot add the new partitions of {from} to {to}");
+                return Err(ToolError::from(error).context(context));
+            }
+        }
+        self.to.wait(client.wait_for_topic(to, count))?;
+        Ok(())
+    }
+
+    /// Fails if keys that move to another partition would keep old values in a compacted target.
+    fn check_moved_keys(&self, copier: &Copier<'_>, grown: &TopicName) -> Result<(), ResumeError> {
+        let to = self.params.to;
         let message = format!(
-            "{from} has gained partitions since the last run: a key may now map to a different \
+            "{grown} has gained partitions since the last run: a key may now map to a different \
              partition of {to}"
         );
         if self.protects_compacted_target(copier)? {
@@ -247,48 +374,45 @@ impl<'a> CopyPlan<'a> {
         if copier.expiry.is_none() {
             return Ok(false);
         }
-        let client = self.endpoint.client;
+        let client = self.to.client;
         let to = self.params.to.as_str();
         let admin = client.admin();
         // A broker may not know a new topic yet.
-        match self.endpoint.wait(client.retry("DescribeConfigs", || admin.topic_configs(to))) {
+        match self.to.wait(client.retry("DescribeConfigs", || admin.topic_configs(to))) {
             Ok(entries) => Ok(policy_of(&entries).contains("compact")),
             Err(error) if error.is_retriable() => Err(error),
             Err(_) => Ok(true),
         }
     }
 
-    /// Returns the transactional id if its checkpoints matter, which they do only if the target
-    /// still exists.
-    fn earlier_id(&self) -> Option<&'a str> {
-        self.existing_target.as_ref().and(self.params.txn)
-    }
-
-    fn fetch_checkpoints(&self, id: &str) -> Result<Checkpoints, ClientError> {
-        self.endpoint.wait(self.endpoint.client.admin().group_offsets(id, None))
-    }
-
     /// Reads the checkpoints again now that earlier producers are fenced. The last transaction of a
     /// previous run may just have committed.
-    fn reload_checkpoints(&self, copier: &Copier<'_>) -> Result<Checkpoints, ClientError> {
-        let Some(id) = self.earlier_id() else { return Ok(Checkpoints::new()) };
-        if let Some(tp) = self.tps.first() {
-            copier.verify_coordinator(tp)?;
+    fn reload_checkpoints(&self, copier: &Copier<'_>) -> Result<Saved, ToolError> {
+        let CopyParams { from, to, .. } = self.params;
+        // Checkpoints matter only if their target still exists.
+        let (Some(store), Some(_)) = (&copier.checkpoint_store, &self.existing_target) else {
+            return Ok(Saved::default());
+        };
+        let mut saved = store.load(self.to, &copier.producer, &self.source)?;
+        saved.checkpoints = self.matching(saved.checkpoints);
+        if self.has_checkpoints && saved.checkpoints.keys().all(|tp| tp.topic != *from) {
+            let message = format!("the progress of the copy of {from} to {to} was deleted");
+            return Err(ToolError::new(ToolErrorKind::StateTopic, message));
         }
-        let checkpoints = self.fetch_checkpoints(id)?;
-        Ok(self.matching(checkpoints))
+        Ok(saved)
     }
 
     /// Returns the checkpoints that belong to the current source and target.
     fn matching(&self, mut checkpoints: Checkpoints) -> Checkpoints {
         let to = self.params.to;
-        let cluster = self.endpoint.client.cluster();
+        let targets = self.to.client.cluster();
+        let sources = self.from.client.cluster();
         checkpoints.retain(|tp, committed| {
             // Older klog versions stored no topic ids, or only the target's.
             CopyCheckpoint::decode(&committed.metadata).is_some_and(|checkpoint| {
                 checkpoint.to == *to
-                    && !cluster.is_recreated(to, checkpoint.target)
-                    && !cluster.is_recreated(&tp.topic, checkpoint.source)
+                    && !targets.is_recreated(to, checkpoint.target)
+                    && !sources.is_recreated(&tp.topic, checkpoint.source)
             })
         });
         checkpoints
@@ -298,6 +422,7 @@ impl<'a> CopyPlan<'a> {
     /// partition, so runs that alternate between two targets would each copy everything again.
     fn other_target(&self, checkpoints: &Checkpoints) -> Option<TopicName> {
         decode_all(checkpoints, self.params.from)
+            .filter(|checkpoint| !self.as_of.is_recreated(self.params.from, checkpoint.source))
             .map(|checkpoint| checkpoint.to)
             .find(|target| target != self.params.to)
     }
@@ -317,8 +442,7 @@ impl<'a> CopyPlan<'a> {
         copier: &mut Copier<'_>,
         checkpoints: &Checkpoints,
     ) -> Result<Watermarks, ResumeError> {
-        let isolation = self.endpoint.client.config().consumer.isolation;
-        let ends = self.endpoint.watermarks_at(&self.tps, isolation)?.require_all()?;
+        let ends = self.source_watermarks()?;
         for (tp, committed) in checkpoints {
             let Some((start, end)) = ends.of(tp) else { continue };
             // A recreated source cannot cause this, because its old checkpoints were filtered out.
@@ -328,6 +452,11 @@ impl<'a> CopyPlan<'a> {
             copier.on_gap(tp, committed.offset..start);
         }
         Ok(ends)
+    }
+
+    fn source_watermarks(&self) -> Result<Watermarks, ClientError> {
+        let isolation = self.from.client.config().consumer.isolation;
+        self.from.watermarks_at(&partitions_of(&self.source), isolation)?.require_all()
     }
 
     /// Returns where the copied records end in the target. Fails if the target has lost some, for
@@ -349,21 +478,20 @@ impl<'a> CopyPlan<'a> {
             |tp: &TopicPartition| TopicPartition { topic: to.clone(), partition: tp.partition };
         // Several source partitions may map to one target partition.
         let targets: BTreeSet<_> = offset_maps.keys().map(target_of).collect();
-        let ends = self.endpoint.watermarks(&Vec::from_iter(targets))?;
+        let ends = self.to.watermarks(&Vec::from_iter(targets))?;
 
         for (source, (_, offset_map)) in &offset_maps {
             let target = target_of(source);
             if ends.of(&target).is_some_and(|(_, end)| end < offset_map.end_min()) {
-                let reset = format!(
-                    "klog group reset {} -t {}:{} --to OFFSET",
-                    shell_quote(id),
-                    source.topic,
-                    source.partition
-                );
-                let hint = format!(
-                    "to start over, run 'klog topic delete {to}'; to choose where to resume, run: \
-                     {reset}"
-                );
+                let mut hint = format!("to start over, run 'klog topic delete {to}'");
+                if self.shares_cluster {
+                    hint += &format!(
+                        "; to choose where to resume, run: klog group reset {} -t {}:{} --to OFFSET",
+                        shell_quote(id),
+                        source.topic,
+                        source.partition
+                    );
+                }
                 return Err(target_truncated(&target, offset_map.end_min()).hint(hint).into());
             }
         }
@@ -378,8 +506,12 @@ impl<'a> CopyPlan<'a> {
         if !is_first_run && !is_absolute {
             range.from = None;
         }
-        self.endpoint.wait(time_range::resolve(self.endpoint.client, range, ends, self.reporter))
+        self.from.wait(time_range::resolve(self.from.client, range, ends, self.reporter))
     }
+}
+
+pub(super) fn partitions_of(topic: &TopicInfo) -> Vec<TopicPartition> {
+    topic.partitions.iter().map(|partition| topic.tp(partition)).collect()
 }
 
 /// Decodes the checkpoints of one source topic.

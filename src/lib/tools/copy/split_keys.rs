@@ -26,7 +26,9 @@ impl SplitKeyCheck {
              its older value",
             tp.topic, tp.partition
         );
-        Err(ToolError::new(ToolErrorKind::LossyTarget, message)
-            .hint("keep the source's partition count, or copy anyway with --allow-loss"))
+        Err(ToolError::new(ToolErrorKind::LossyTarget, message).hint(
+            "keep the source's keys and partition count, give the target cleanup.policy=delete, \
+             or copy anyway with --allow-loss",
+        ))
     }
 }

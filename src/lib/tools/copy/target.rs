@@ -1,6 +1,9 @@
 //! Chooses the configs with which a target topic keeps the records of its source as they are.
 
-use crate::client::{AlterOp, Client, ClientError, ConfigEntry, ConfigSource, TopicInfo};
+use crate::client::{
+    AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource,
+    ErrorCode, NewTopic, TopicInfo,
+};
 use crate::config::{Layers, Scope, Settings};
 use crate::tools::admin::retention::{LossCheck, RETENTION_BYTES, RETENTION_MS, compacts, limit};
 use crate::tools::admin::topic_config::{
@@ -20,6 +23,8 @@ const KEEP_TIMESTAMPS: [(&str, &str); 3] = [
 ];
 /// The other limits with which a topic rejects records.
 const WRITE_LIMITS: [&str; 2] = ["max.message.bytes", "message.timestamp.after.max.ms"];
+/// The text before the config name in a broker's error message.
+const UNKNOWN_CONFIG: &str = "Unknown topic config name: ";
 
 /// Fetches the configs of a source topic. Returns none if the broker cannot describe configs.
 pub async fn source_configs(
@@ -98,6 +103,91 @@ pub fn target_configs(
         }
     }
     configs
+}
+
+/// Fits a new topic to another cluster than its source's. Removes the configs that the cluster does
+/// not know, except for those in `chosen`. Unless a replication factor is set, gives it the
+/// source's as far as the cluster allows, and at least the cluster's default.
+pub async fn fit_to_cluster(
+    client: &Client,
+    new: &mut NewTopic,
+    chosen: &Configs,
+    source_replicas: i16,
+    reporter: &dyn Reporter,
+) -> Result<(), ClientError> {
+    let validate = async |candidate: &NewTopic| {
+        let mut outcomes =
+            client.admin().create_topics(std::slice::from_ref(candidate), true).await?;
+        let created = outcomes.pop().map(|(_, outcome)| outcome).transpose()?;
+        Ok::<_, ClientError>(created.and_then(|created| created.replicas))
+    };
+    let default = loop {
+        let error = match validate(&*new).await {
+            Ok(default) => break default.unwrap_or(1),
+            Err(error) => error,
+        };
+        let is_inherited =
+            |name: &&str| new.configs.contains_key(*name) && !chosen.contains_key(*name);
+        let Some(name) = unknown_config(&error).filter(is_inherited) else { return Err(error) };
+        reporter.warn(&format!("the target does not support config {name}; copying without it"));
+        new.configs.remove(name);
+    };
+    if new.replicas.is_none() {
+        raise_replicas(new, default, source_replicas, validate).await?;
+    }
+    Ok(())
+}
+
+/// Overrides the defaults of its cluster with which a new topic would keep or accept less than its
+/// source. Only an existing topic shows them.
+pub async fn override_defaults(
+    client: &Client,
+    topic: &TopicName,
+    sources: &[ConfigEntry],
+) -> Result<(), ClientError> {
+    // A broker may not know a new topic yet.
+    let targets = client.retry("DescribeConfigs", || source_configs(client, topic)).await?;
+    let own = overrides(&targets);
+    let is_missing = |name: &String| !own.contains_key(name) && value_in(&targets, name).is_some();
+    let changes: Vec<AlterConfig> = target_configs(sources, &targets, &Configs::new())
+        .into_iter()
+        .filter(|(name, _)| is_missing(name))
+        .map(|(name, value)| AlterConfig { name, op: AlterOp::Set(value) })
+        .collect();
+    if changes.is_empty() {
+        return Ok(());
+    }
+    client.admin().alter_configs(&ConfigResource::topic(topic.as_str()), &changes, false).await
+}
+
+/// Raises the replication factor from the cluster's `default` towards the `source`'s, as far as
+/// `validate` accepts.
+pub(super) async fn raise_replicas(
+    new: &mut NewTopic,
+    default: i16,
+    source: i16,
+    validate: impl AsyncFn(&NewTopic) -> Result<Option<i16>, ClientError>,
+) -> Result<(), ClientError> {
+    use ErrorCode::{InvalidReplicationFactor, PolicyViolation};
+    for replicas in (default.saturating_add(1)..=source).rev() {
+        let candidate = NewTopic { replicas: Some(replicas), ..new.clone() };
+        match validate(&candidate).await {
+            Ok(_) => {
+                *new = candidate;
+                break;
+            }
+            Err(error)
+                if matches!(error.code(), Some(InvalidReplicationFactor | PolicyViolation)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Returns the topic config that a broker has rejected as unknown.
+pub(super) fn unknown_config(error: &ClientError) -> Option<&str> {
+    let ClientError::Broker { message: Some(message), .. } = error else { return None };
+    message.split_once(UNKNOWN_CONFIG)?.1.split_whitespace().next()
 }
 
 /// Raises `retention.bytes`, which applies per partition, so that `to_count` partitions hold as

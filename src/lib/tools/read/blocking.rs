@@ -12,7 +12,7 @@ type RecordVisitor<'a> = dyn FnMut(&Fetched, &ConsumerRecord<'_>) -> Result<(), 
 type FetchVisitor<'a> = dyn FnMut(&Fetched, Offset) -> Result<(), ToolError> + 'a;
 
 /// Visits the records of the ranges until `visit` fails.
-pub(crate) fn read_records(
+pub fn read_records(
     endpoint: Endpoint<'_>,
     ranges: Ranges,
     isolation: Isolation,

@@ -2,7 +2,7 @@
 //! reshapes them.
 
 pub mod backward_search;
-pub(crate) mod blocking;
+pub mod blocking;
 pub mod pipeline;
 pub mod range_reader;
 pub mod time_range;

@@ -25,7 +25,7 @@ use crate::records::text::shell_quote;
 use crate::tools::admin::retention::LossCheck;
 use crate::tools::admin::topic_config::Configs;
 use crate::tools::checkpoint::{CHECKPOINT_RETENTION, METADATA_BYTES_MAX};
-use crate::tools::copy::{Copier, CopyOutcome, Route, source_gap, target_deleted};
+use crate::tools::copy::{Copier, CopyOutcome, Route, is_same_cluster, source_gap, target_deleted};
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{self, Watermarks, is_unknown_topic};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
@@ -891,16 +891,9 @@ impl<'a> Mirror<'a> {
     }
 }
 
-/// Fails if source and target are the same cluster. Topic ids are compared too, because clusters
-/// started from one container image share a cluster id.
+/// Fails if source and target are the same cluster.
 pub fn require_distinct_clusters(source: &Cluster, target: &Cluster) -> Result<(), ToolError> {
-    let is_on_both = |topic: &TopicInfo| {
-        target.topics.get(&topic.name).is_some_and(|existing| existing.id == topic.id)
-    };
-    if source.id.is_some()
-        && source.id == target.id
-        && (source.topics.is_empty() || source.topics.values().any(is_on_both))
-    {
+    if is_same_cluster(source, target) {
         return Err(ToolError::invalid("source and target are the same cluster")
             .hint("use 'klog topic copy' to copy within a cluster"));
     }

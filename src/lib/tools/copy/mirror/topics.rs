@@ -20,8 +20,6 @@ use crate::types::{CollectMap as _, Offset, OrderBy as _, TopicName};
 
 /// The number of topics checked for config changes per checkpoint. Each takes one request.
 const CONFIG_SYNC_TOPICS_MAX: usize = 20;
-/// The text before the config name in a broker's error message.
-const UNKNOWN_CONFIG: &str = "Unknown topic config name: ";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
@@ -184,18 +182,8 @@ impl Mirror<'_> {
         // A partition lists more replicas while it is reassigned.
         let counts = topic.partitions.iter().map(|partition| partition.replicas.len());
         let source = counts.min().and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
-        for replicas in (default.saturating_add(1)..=source).rev() {
-            let candidate = NewTopic { replicas: Some(replicas), ..new.clone() };
-            match self.create(&candidate, true).await {
-                Ok(_) => {
-                    *new = candidate;
-                    break;
-                }
-                Err(error) if is_too_many_replicas(&error) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(())
+        let validate = async |candidate: &NewTopic| self.create(candidate, true).await;
+        Ok(target::raise_replicas(new, default, source, validate).await?)
     }
 
     /// Returns the replication factor, if the broker reports it.
@@ -470,12 +458,7 @@ impl Mirror<'_> {
                 Ok(result) => return Ok(result),
                 Err(error) => error,
             };
-            let ClientError::Broker { message: Some(message), .. } = &error else {
-                return Err(error);
-            };
-            let named = message
-                .split_once(UNKNOWN_CONFIG)
-                .and_then(|(_, rest)| rest.split_whitespace().next());
+            let named = target::unknown_config(&error);
             let Some(name) = named.filter(|name| known.contains_key(*name)) else {
                 return Err(error);
             };
@@ -538,10 +521,6 @@ impl Mirror<'_> {
 
 fn to_alter_configs(changes: BTreeMap<String, AlterOp>) -> Vec<AlterConfig> {
     changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect()
-}
-
-fn is_too_many_replicas(error: &ClientError) -> bool {
-    matches!(error.code(), Some(ErrorCode::InvalidReplicationFactor | ErrorCode::PolicyViolation))
 }
 
 /// Returns the effective values of the configs that affect retention.

@@ -1,0 +1,178 @@
+//! Checks an existing target of `klog topic copy`, or creates a new one.
+
+use klog::client::{ClientError, ConfigEntry, ErrorCode, NewTopic, TopicInfo};
+use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::retention::LossCheck;
+use klog::internal::tools::admin::topic_config::{effective, overrides};
+use klog::internal::tools::copy::resume::CopyPlan;
+use klog::internal::tools::copy::{check_schema_conflicts, target};
+use klog::types::TopicName;
+
+use super::args::CopyArgs;
+use super::clusters::Clusters;
+use crate::cmd::config_entry::note_ineffective_topic_configs;
+use crate::cmd::topic::reassignments::Reassignments;
+use crate::error::{self, Failure};
+use crate::session::Session;
+
+/// The hint for an existing target.
+pub const APPEND_HINT: &str = "--append adds all records to the existing topic, and so duplicates \
+     any that an earlier run copied";
+/// The hint for an existing target without a checkpoint.
+const NO_CHECKPOINT_HINT: &str = "no earlier run copied into it with this transactional id";
+
+/// A target that does not exist yet.
+pub struct NewTarget {
+    pub topic: NewTopic,
+    name: TopicName,
+    /// The configs of the source.
+    sources: Vec<ConfigEntry>,
+}
+
+impl NewTarget {
+    /// Describes a topic like the source, except for `-p`, `-r` and `-c`.
+    pub fn like(
+        source: &TopicInfo,
+        name: &TopicName,
+        clusters: &Clusters,
+        args: &CopyArgs,
+    ) -> anyhow::Result<NewTarget> {
+        let session = &clusters.source;
+        let count = args.partitions.unwrap_or(i32::try_from(source.partitions.len())?);
+        let sources = session.block_on(target::source_configs(&session.client, &source.name))?;
+        let mut configs = if args.no_records && !sources.is_empty() {
+            overrides(&sources)
+        } else {
+            // Within a cluster, both topics inherit the same defaults.
+            let defaults = if clusters.are_two() { &[] } else { &sources[..] };
+            target::new_target_configs(&source.name, &sources, defaults, &session.out)
+        };
+        let target_count = usize::try_from(count).unwrap_or(0);
+        target::keep_capacity(&sources, &mut configs, source.partitions.len(), target_count);
+        configs.extend(args.config.iter().cloned());
+        let mut topic = NewTopic {
+            name: name.to_string(),
+            partitions: Some(count),
+            replicas: args.replicas,
+            configs,
+            ..NewTopic::default()
+        };
+
+        let source_replicas = args.replicas.or_else(|| replication_factor(session, source));
+        if clusters.are_two() {
+            let session = clusters.target();
+            let chosen = args.config.iter().cloned().collect();
+            let replicas = source_replicas.unwrap_or(1);
+            let fit = target::fit_to_cluster(
+                &session.client,
+                &mut topic,
+                &chosen,
+                replicas,
+                &session.out,
+            );
+            session.block_on(fit).map_err(|error| creation_error(error, args))?;
+        } else {
+            topic.replicas = source_replicas;
+        }
+        Ok(NewTarget { topic, name: name.clone(), sources })
+    }
+
+    pub fn create(self, clusters: &Clusters, args: &CopyArgs) -> anyhow::Result<TopicInfo> {
+        let NewTarget { topic, name, sources } = self;
+        let session = clusters.target();
+        let outcomes = session.block_on(session.client.admin().create_topics(&[topic], false))?;
+        for (_, outcome) in outcomes {
+            outcome.map_err(|error| creation_error(error, args))?;
+        }
+
+        let created = session.block_on(session.client.wait_for_topic(&name, 1))?;
+        if clusters.are_two() && !args.no_records {
+            session.block_on(target::override_defaults(&session.client, &name, &sources))?;
+        }
+        note_ineffective_topic_configs(session, name.as_str(), args.overrides());
+        Ok(created)
+    }
+}
+
+pub fn replication_factor(session: &Session, topic: &TopicInfo) -> Option<i16> {
+    let reassignments = Reassignments::fetch(session, [topic], session.client.config().api_timeout);
+    i16::try_from(reassignments.replication_factor(topic)).ok()
+}
+
+fn creation_error(error: ClientError, args: &CopyArgs) -> anyhow::Error {
+    if error.code() == Some(ErrorCode::TopicAlreadyExists) {
+        return Failure::failed("topic_exists", error.to_string()).hint(APPEND_HINT).into();
+    }
+    error::from_config_request(error, Some(ConfigScope::Topic), args.overrides()).into()
+}
+
+/// Fails unless the run may add records to a target that already exists.
+pub fn check_existing(
+    clusters: &Clusters,
+    args: &CopyArgs,
+    plan: &CopyPlan<'_>,
+    existing: &TopicInfo,
+) -> anyhow::Result<()> {
+    let from = &plan.source.name;
+    let to = &existing.name;
+    if !args.append && !plan.resumes {
+        let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
+        let hint = match args.txn {
+            Some(_) => format!("{NO_CHECKPOINT_HINT}; {APPEND_HINT}"),
+            None => {
+                format!("{APPEND_HINT}; to start over, choose another target or delete this one")
+            }
+        };
+        return Err(failure.hint(hint).into());
+    }
+
+    let has_topic_flags =
+        args.partitions.is_some() || args.replicas.is_some() || !args.config.is_empty();
+    // A resumed run repeats the flags of the run that created the topic.
+    if has_topic_flags && !plan.resumes {
+        let failure = Failure::usage(format!(
+            "topic '{to}' already exists: -p, -r and -c apply only to a new topic"
+        ));
+        return Err(failure.hint(format!("omit them; {APPEND_HINT}")).into());
+    }
+
+    if !args.no_records {
+        let hint = "add the schemas with 'klog schema register' instead, which assigns unused ids";
+        let source = clusters.source.endpoint();
+        check_schema_conflicts(source, &plan.source, clusters.target().endpoint(), existing, hint)?;
+    }
+    if !args.no_records && !args.safety.allow_loss {
+        check_lossless(clusters, args, &plan.source, existing)?;
+    }
+    if args.txn.is_some() && !plan.resumes {
+        clusters.source.out.info(format!(
+            "copying all of {from}: found no earlier run with this transactional id"
+        ));
+    }
+    Ok(())
+}
+
+/// Fails if the configs of an existing target would lose records or timestamps. Those of `-c` are
+/// the user's choice.
+fn check_lossless(
+    clusters: &Clusters,
+    args: &CopyArgs,
+    source: &TopicInfo,
+    existing: &TopicInfo,
+) -> anyhow::Result<()> {
+    let describe =
+        |session: &Session, topic: &TopicInfo| match session.topic_configs(topic.name.as_str()) {
+            Err(error) if !error.is_retriable() => Ok(Vec::new()),
+            entries => entries,
+        };
+    let session = &clusters.source;
+    let sources = describe(session, source)?;
+    let mut targets = effective(&describe(clusters.target(), existing)?);
+    targets.retain(|name, _| args.overrides().all(|(chosen, _)| chosen != name));
+
+    let loss = LossCheck::new(&session.client);
+    let count = existing.partitions.len();
+    let checked =
+        session.block_on(target::check_lossless(&loss, (source, &sources), targets, count));
+    Ok(checked.map_err(|error| error.context(format!("cannot copy into '{}'", existing.name)))?)
+}

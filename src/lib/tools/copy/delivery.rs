@@ -1,0 +1,89 @@
+//! Tracks what the target has acknowledged or rejected.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::client::{ClientError, DeliveryReport};
+use crate::tools::offset_map::OffsetMap;
+use crate::tools::{ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicName, TopicPartition};
+
+/// A record's tag is its source offset, with this bit if the partitioner has placed it.
+pub(super) const REPARTITIONED: u64 = 1 << 63;
+
+/// State updated by the producer's delivery callback.
+#[derive(Debug, Default)]
+pub(super) struct DeliveryState {
+    /// Maps target partitions to source partitions, for routes that keep partitions.
+    pub sources: BTreeMap<TopicPartition, TopicPartition>,
+    pub offset_maps: BTreeMap<TopicPartition, OffsetMap>,
+    /// The topic with the progress, whose records are not counted.
+    pub progress_topic: Option<TopicName>,
+    pub stored: u64,
+    /// The first error of each target topic.
+    pub failures: BTreeMap<TopicName, ToolError>,
+    /// The target partition and source offset of the first failed record.
+    pub first_undelivered: Option<(TopicPartition, u64)>,
+    /// Source partitions whose target lost acknowledged records.
+    pub truncated: BTreeSet<TopicPartition>,
+}
+
+impl DeliveryState {
+    pub fn on_delivery(&mut self, deliveries: &DeliveryReport) {
+        // If the progress is not delivered, the commit fails.
+        if self.progress_topic.as_ref() == Some(&deliveries.tp().topic) {
+            return;
+        }
+        let failed = match deliveries.outcome() {
+            Ok(_) => self.on_acknowledged(deliveries).err(),
+            Err(error) => {
+                let offset = deliveries.tags().next().unwrap_or_default() & !REPARTITIONED;
+                self.first_undelivered.get_or_insert_with(|| (deliveries.tp().clone(), offset));
+                Some(failure(deliveries, offset, error))
+            }
+        };
+        if let Some(failure) = failed {
+            self.failures.entry(deliveries.tp().topic.clone()).or_insert(failure);
+        }
+    }
+
+    /// Updates the offset map. Fails if the target reuses offsets, as after an unclean election;
+    /// the loss cannot be detected later.
+    fn on_acknowledged(&mut self, deliveries: &DeliveryReport) -> Result<(), ToolError> {
+        self.stored += deliveries.records_count();
+        let Some(tp) = self.sources.get(deliveries.tp()) else { return Ok(()) };
+        let offset_map = self.offset_maps.entry(tp.clone()).or_default();
+        for (tag, target) in deliveries.offsets() {
+            // A record that was partitioned again may have come from any partition.
+            let Some(source) = i64::try_from(tag).ok().and_then(Offset::new) else { continue };
+            // A retried batch may be acknowledged after later batches.
+            if target < offset_map.end_min() && offset_map.source_end() <= Some(source) {
+                self.truncated.insert(tp.clone());
+                return Err(target_truncated(deliveries.tp(), offset_map.end_min()));
+            }
+            offset_map.record(source, target);
+        }
+        Ok(())
+    }
+}
+
+fn failure(deliveries: &DeliveryReport, offset: u64, error: &ClientError) -> ToolError {
+    let fate =
+        if deliveries.may_be_stored() { "may not have been written" } else { "was not written" };
+    ToolError::new(
+        ToolErrorKind::Delivery(Box::new(error.duplicate())),
+        format!("{}: the record at source offset {offset} {fate}: {error}", deliveries.tp()),
+    )
+}
+
+pub(super) fn lock(delivery_state: &Mutex<DeliveryState>) -> MutexGuard<'_, DeliveryState> {
+    delivery_state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the error for a target partition that lost acknowledged records.
+pub(super) fn target_truncated(tp: &TopicPartition, end_min: Offset) -> ToolError {
+    ToolError::new(
+        ToolErrorKind::TargetTruncated,
+        format!("{tp} has lost records in the target: its end offset was {end_min}"),
+    )
+}
