@@ -133,8 +133,7 @@ pub mod config {
 #[cfg(feature = "console")]
 pub mod console {
     pub use crate::console::{
-        ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
-        browse, run_jq_worker,
+        ConsoleConfig, ConsoleServer, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
     };
 
     pub mod sampler {
@@ -610,6 +609,10 @@ pub mod records {
         pub use crate::records::output::OutputFormat;
     }
 
+    pub mod payload {
+        pub use crate::records::payload::Style;
+    }
+
     pub mod record {
         pub use crate::records::record::{
             BatchMetadata, HeaderView, InputRecord, LogOffsets, RecordView,
@@ -799,6 +802,8 @@ pub mod tools {
             pub use crate::tools::read::backward_search::{ByTime, Match, Tail};
         }
 
+        pub use crate::tools::read::browse;
+
         pub mod pipeline {
             pub use crate::tools::read::pipeline::{
                 Decodings, Expression, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
@@ -813,6 +818,10 @@ pub mod tools {
 
         pub mod range_reader {
             pub use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+        }
+
+        pub mod scan {
+            pub use crate::tools::read::scan::{JQ_WORKER_NAME, run_jq_worker};
         }
 
         pub mod time_range {

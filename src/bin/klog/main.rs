@@ -16,7 +16,12 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
+use klog::internal::tools::read::scan::{JQ_WORKER_NAME, run_jq_worker};
+
 fn main() -> ExitCode {
+    if std::env::args_os().next().is_some_and(|name| name == JQ_WORKER_NAME) {
+        return run_jq_worker().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     klog::internal::cluster::follow_owner_as_service();
     let args = expand_symlink_name(std::env::args_os().collect());
     let code = cli::run(args);

@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 use super::lock;
 use crate::client::{ClientError, ErrorCode};
 use crate::registry::RegistryError;
+use crate::tools::read::pipeline::PipelineErrorKind;
+use crate::tools::read::scan::ScanError;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
 
 pub type Result<T> = std::result::Result<T, PageError>;
@@ -133,6 +135,36 @@ impl From<ToolError> for PageError {
         match error.client_error() {
             Some(cause) => PageError::of_client(cause, message),
             None => PageError::invalid(message),
+        }
+    }
+}
+
+impl From<ScanError> for PageError {
+    fn from(error: ScanError) -> PageError {
+        let is_retriable = error.is_retriable();
+        let error = match error {
+            ScanError::Client(error) => return error.into(),
+            ScanError::Invalid(message) => return PageError::invalid(message),
+            ScanError::Changed(message) => return PageError::conflict(message),
+            ScanError::Internal(message) => return PageError::internal(message),
+            ScanError::Record(error) => error,
+        };
+        let hint = match error.kind {
+            PipelineErrorKind::Expression(_) => "to skip such records, use try (EXPR)",
+            PipelineErrorKind::Unreadable(_) => "select a format that decodes it",
+            PipelineErrorKind::Edits => "use a condition, such as .value.id == 7",
+            PipelineErrorKind::Registry(_)
+            | PipelineErrorKind::NoRegistry
+            | PipelineErrorKind::UnknownSchema
+            | PipelineErrorKind::InvalidSchema
+            | PipelineErrorKind::Undecodable
+            | PipelineErrorKind::KeyHasSchema
+            | PipelineErrorKind::Unmappable => "to use the stored bytes, select the Raw format",
+        };
+        if is_retriable {
+            PageError::unavailable("Cannot reach the schema registry", error).with_line(hint)
+        } else {
+            PageError::invalid(error).with_line(hint)
         }
     }
 }

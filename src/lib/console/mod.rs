@@ -2,13 +2,11 @@
 //! notes.
 
 mod chart;
-mod command;
 mod error;
 mod guard;
 mod history;
 mod login;
 mod pages;
-mod payload;
 mod public_url;
 mod render;
 mod request;
@@ -37,8 +35,6 @@ use guard::Guard;
 use history::History;
 pub use login::LoginConfigError;
 pub use public_url::PublicUrl;
-pub use scan::browse;
-pub use scan::jq::{JQ_WORKER_NAME, run_jq_worker};
 
 /// The environment variable that sets the access token.
 pub const TOKEN_VARIABLE: &str = "KLOG_CONSOLE_TOKEN";
@@ -87,7 +83,7 @@ impl ConsoleServer {
     /// Prepares the console. It connects to the brokers only when a page needs them. `config` must
     /// have passed [`ConsoleConfig::check_login`].
     pub fn new(listener: Acceptor, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
-        scan::configure_client(&mut config.client);
+        crate::tools::read::scan::configure_client(&mut config.client);
         crate::os::keep_heaps_small();
 
         let address = listener.address();

@@ -10,8 +10,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use super::Console;
-use super::command::CommandLine;
 use super::error::{PageError, Result};
+use crate::records::command_line::CommandLine;
 use crate::types::TopicName;
 
 /// The paths under the root at which a browser signs in, signs out and checks its session.

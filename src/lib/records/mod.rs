@@ -1,6 +1,7 @@
 //! Text representations of records, offsets and times.
 
 pub mod binary_headers;
+pub mod command_line;
 pub mod csv_output;
 pub(crate) mod error;
 pub mod escape;
@@ -13,6 +14,7 @@ pub mod jsonl;
 pub mod offset_expr;
 pub mod offsets_csv;
 pub mod output;
+pub mod payload;
 pub mod record;
 mod swar;
 pub mod terminal;

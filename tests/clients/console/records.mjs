@@ -184,7 +184,7 @@ export async function recordChecks({ origin, prefix }) {
     assert.equal(jsonLines((await send(`${origin}/topics/${many}/export?format=jsonl`)).body).length, 120);
     assert.match((await send(`${origin}/topics/${odd}/export?format=csv&from=3&to=4&in=jq&q={key}`)).body, /key\n'=1\+1\n$/);
     assert.equal((await send(`${origin}/topics/${odd}/export?format=jsonl&raw=on&in=jq&q=select(true)`)).body, klog(`consume ${odd} -e -J`));
-    assert.match((await send(`${origin}/topics/${odd}/export?format=jsonl&raw=on&in=jq&q=.value.id`)).body, /failed at partition 0, offset 0/);
+    assert.match((await send(`${origin}/topics/${odd}/export?format=jsonl&raw=on&in=jq&q=.value.id`)).body, /failed at \S+-0, offset 0/);
     await open(`${origin}/topics/${odd}/records/0/4`);
     assert.equal((await download("Download the value")).toString("base64"), AWKWARD[4].value_b64);
   });

@@ -226,7 +226,7 @@ fn mistakes_are_reported_before_the_screen_opens() {
     for (arguments, code, message) in [
         (&["missing"][..], 1, "topic 'missing' does not exist"),
         (&["t", "-p", "1"], 1, "no partition 1"),
-        (&["t", "-s", "xml"], 2, "unknown type"),
+        (&["t", "-s", "xml"], 2, "unknown deserializer"),
         (&["t", "--json"], 2, "no JSON output"),
     ] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));

@@ -5,8 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use klog::internal::console::{
-    ConsoleConfig, ConsoleServer, JQ_WORKER_NAME, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
-    run_jq_worker,
+    ConsoleConfig, ConsoleServer, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
 };
 use klog::internal::os::{bind_listener, is_ipv6_loopback_in_use};
 use serde::Serialize;
@@ -109,10 +108,6 @@ pub fn command() -> Subcommand {
 
 fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    if std::env::args_os().next().is_some_and(|name| name == JQ_WORKER_NAME) {
-        return Ok(run_jq_worker()?);
-    }
-
     let session =
         session::config_with(ctx, CommandProperties { defaults: CLIENT_DEFAULTS, required: &[] })?;
     let local = session.local_cluster();

@@ -23,7 +23,12 @@ const RETRY_MS = 2000;
 /** A live tail sends an event more often than this, even if no record arrives. */
 const SILENCE_MS = 6000;
 /** @type {Record<string, string>} */
-const PLACEHOLDERS = { header: "NAME or NAME:REGEX", jq: "select(.value.total > 10)" };
+const PLACEHOLDERS = {
+  exact_key: "The whole key",
+  header: "NAME or NAME:REGEX",
+  where: ".value.total > 10",
+  jq: "select(.value.total > 10)",
+};
 
 const params = new URLSearchParams(location.search);
 const isTail = Boolean(params.get("tail"));

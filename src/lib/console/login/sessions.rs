@@ -9,9 +9,9 @@ use super::secret;
 use super::session::{Session, authenticate};
 use super::throttle::Throttle;
 use crate::client::{AuthFailure, ClientError, Password};
-use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
 use crate::console::{Console, ConsoleConfig, lock};
+use crate::records::command_line::quote;
 
 /// Each session has its own connections, and samples the cluster while it is in use.
 const SESSIONS_MAX: usize = 100;

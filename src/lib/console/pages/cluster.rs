@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use crate::client::Topics;
 use crate::cluster::{Home, State, VARIABLE};
-use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
 use crate::console::history::Series;
 use crate::console::request::PageRequest;
 use crate::console::topology::{self, Topology};
 use crate::console::{Console, TOKEN_VARIABLE, chart, login, render, table};
+use crate::records::command_line::CommandLine;
 use crate::tools::admin::health::{BrokerState, Controller};
 use crate::types::BrokerId;
 

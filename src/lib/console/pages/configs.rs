@@ -7,10 +7,10 @@ use super::topics;
 use crate::client::{
     Admin, AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, Topics,
 };
-use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::{render, table, topology};
+use crate::records::command_line::CommandLine;
 use crate::tools::admin::health::{BrokerHealth, BrokerState, Brokers, Registrations};
 use crate::tools::admin::topic_config::{
     DESCRIBE_TIMEOUT, in_config_unit, is_set_by, lowers_retention, may_retain_less, policy_of,

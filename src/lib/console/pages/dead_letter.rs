@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::client::Header;
-use crate::console::payload::{Preview, Style};
+use crate::records::payload::{Preview, Style};
 use crate::records::record::HeaderView;
 use crate::tools::copy::redrive::{ErrorHeaders, is_reserved};
 use crate::types::TopicName;

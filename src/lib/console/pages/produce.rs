@@ -9,13 +9,12 @@ use serde_json::{Value, json};
 use super::topic_schemas::TopicSchemas;
 use super::{UNKNOWN_OUTCOME, blocking, dead_letter, record, topic_schemas, topics};
 use crate::client::{Header, NewRecord, Producer};
-use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
-use crate::console::payload::{as_text, hex, parse_hex};
 use crate::console::render;
 use crate::console::request::PageRequest;
-use crate::console::scan::decode::Decoder;
-use crate::console::scan::formats::Formats;
+use crate::console::scan::formats::{Formats, ShownRecord};
+use crate::records::command_line::quote;
+use crate::records::payload::{as_text, hex, parse_hex};
 use crate::records::record::RecordView;
 use crate::registry::serdes::{RecordPart, Serializer};
 use crate::schema::Scalars;
@@ -72,13 +71,14 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
         )));
     }
 
-    let mut decoder = Decoder::new(&request.console, stored.topic, Formats::parse(request)?);
-    let (shown, _) = decoder.decode(stored);
+    let ShownRecord { record, decoded, .. } =
+        Formats::parse(request)?.show(&request.console, stored)?;
+    let shown = record.view(&[]);
     let texts = [shown.key, shown.value]
         .map(|bytes| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned());
     let field = |index: usize, bytes: Option<&[u8]>| {
         let (Some(bytes), Some(decoded)) =
-            (bytes, decoder.decoded[index].filter(|decoded| decoded.schema.is_some()))
+            (bytes, decoded[index].filter(|decoded| decoded.schema.is_some()))
         else {
             return editable(bytes);
         };

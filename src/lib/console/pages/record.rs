@@ -6,10 +6,11 @@ use serde_json::json;
 use super::{blocking, dead_letter, topics};
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
-use crate::console::scan::decode::{Decoder, OwnedRecord};
-use crate::console::scan::formats::{FORMAT_PARAMS, Formats};
+use crate::console::scan::formats::{FORMAT_PARAMS, Formats, ShownRecord};
 use crate::console::topology::check_id;
-use crate::console::{payload, render, scan};
+use crate::console::{render, scan};
+use crate::records::payload;
+use crate::tools::read::scan::{OwnedRecord, warning};
 use crate::types::{Offset, PartitionIndex, TopicPartition};
 
 /// The most headers that a page shows or edits.
@@ -38,13 +39,14 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     blocking(request, move |request| {
         let headers = record.headers();
         let stored = record.view(&headers);
-        let mut decoder = Decoder::new(&request.console, stored.topic, formats);
-        let (shown, _) = decoder.decode(&stored);
+        let ShownRecord { record: shown, decoded, problems } =
+            formats.show(&request.console, &stored)?;
+        let shown = shown.view(&[]);
         let [key_style, value_style] = formats.styles();
         let mut parts =
             [payload::detail(shown.key, key_style), payload::detail(shown.value, value_style)];
         for ((part, bytes), decoded) in
-            parts.iter_mut().zip([stored.key, stored.value]).zip(decoder.decoded)
+            parts.iter_mut().zip([stored.key, stored.value]).zip(decoded)
         {
             part["size"] = json!(bytes.map(<[u8]>::len));
             part["schema"] = json!(
@@ -76,7 +78,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             "timestamp_type": stored.batch.timestamp_type(),
             "epoch": stored.batch.leader_epoch,
             "compression": stored.batch.compression,
-            "decode_error": decoder.error.map(|error| error.to_string()),
+            "decode_warnings": Vec::from_iter(problems.iter().map(warning)),
         });
         render::page(request, "record", context)
     })

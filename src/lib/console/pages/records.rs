@@ -10,21 +10,22 @@ use serde_json::{Value, json};
 use super::dead_letter::ErrorPreview;
 use super::topics;
 use crate::console::error::{PageError, Result};
-use crate::console::payload::{Preview, Style};
 use crate::console::render;
 use crate::console::request::{PageRequest, encode};
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
 use crate::console::scan::query::{
     Cursor, RecordQuery, Resolved, SELECTION, format_cursor, parse_cursor,
 };
-use crate::console::scan::{self, Output, Scanner};
+use crate::console::scan::{self, Output, Purpose};
 use crate::records::csv_output::{CsvCells, CsvWriter};
 use crate::records::jsonl;
+use crate::records::payload::{Preview, Style};
 use crate::records::record::RecordView;
 use crate::records::terminal::Rendering;
 use crate::tools::offsets::Watermarks;
 use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::scan::{ScanError, Scanner};
 use crate::types::{CollectMap as _, Offset, RecordCount};
 
 const PAGE_LEN: usize = 50;
@@ -77,7 +78,7 @@ fn send(output: &Output, event: &Value) -> Result<()> {
 fn stream_rows(request: &PageRequest, query: RecordQuery, output: &Output) -> Result<()> {
     let after = parse_cursor(request.text("after"))?;
     let before = parse_cursor(request.text("before"))?;
-    let scanner = Scanner::new(&request.console, &query, output)?;
+    let scanner = scan::start(&request.console, &query, output, Purpose::List)?;
     let mut stream = RowStream { request, query, output, scanner, after, before };
     loop {
         let rest = stream.send_page()?;
@@ -93,7 +94,7 @@ struct RowStream<'a> {
     request: &'a PageRequest,
     query: RecordQuery,
     output: &'a Output,
-    scanner: Scanner<'a>,
+    scanner: Scanner,
     /// The offsets at which the range starts. In a live tail, the end offsets of the previous page.
     after: Cursor,
     /// The offsets at which the range ends.
@@ -162,7 +163,7 @@ impl RowStream<'_> {
             if done {
                 return Ok(rest);
             }
-            self.scanner.read_windows(&mut page, &ranges, |view, jq| Some(Row::of(view, jq)))?;
+            self.scanner.read_windows(&mut page, &ranges, Row::of)?;
         }
     }
 
@@ -328,8 +329,7 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
     }
     let file_name = format!("{}.{}", query.topic, request.text("format"));
     let mut write = move |output: &Output| {
-        let mut scanner = Scanner::new(&console, &query, output)?;
-        scanner.is_strict = true;
+        let mut scanner = scan::start(&console, &query, output, Purpose::Export)?;
         let Resolved { ranges, unavailable, .. } =
             output.wait(Box::pin(query.resolve(&scanner.client, &Cursor::new())))??;
         if let Some(error) = unavailable {
@@ -345,7 +345,7 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
                 (Some(csv), None) => csv.write_record(&mut chunk, view),
                 (Some(csv), Some(lines)) => {
                     for line in lines.lines() {
-                        csv.write_json(&mut chunk, line.as_bytes()).map_err(PageError::invalid)?;
+                        csv.write_json(&mut chunk, line.as_bytes()).map_err(ScanError::Invalid)?;
                     }
                     if csv.is_full() {
                         csv.release(&mut chunk);
@@ -355,7 +355,8 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
             if chunk.len() < EXPORT_CHUNK_BYTES {
                 Ok(())
             } else {
-                output.send(std::mem::take(&mut chunk))
+                let sent = output.send(std::mem::take(&mut chunk));
+                sent.map_err(|error| ScanError::Internal(error.message))
             }
         })?;
         if let Some(csv) = &mut csv {

@@ -16,7 +16,7 @@ use crate::console::error::{PageError, Result, Warnings};
 use crate::console::render;
 use crate::console::request::PageRequest;
 use crate::console::scan::query::RecordQuery;
-use crate::console::scan::{self, Output, Scanner};
+use crate::console::scan::{self, Output, Purpose};
 use crate::console::topology::{check_id, id_text};
 use crate::records::record::RecordView;
 use crate::records::text::count_of;
@@ -38,7 +38,7 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         .arg(request.topic()?)
         .flag("--to", request.text("target").trim());
     let command = match RecordQuery::parse(request) {
-        Ok(query) => query.add_redrive_flags(request, command),
+        Ok(query) => query.add_redrive_flags(command),
         Err(_) => command,
     };
     let command = command.flag("-p", request.text("partition").trim());
@@ -164,11 +164,11 @@ fn with_plan(
     let client = runtime.block_on(Client::connect(config))?;
     let endpoint = Endpoint { client: &client, runtime: &runtime };
 
-    let mut scanner = Scanner::new(&request.console, &query, output)?;
+    let mut scanner = scan::start(&request.console, &query, output, Purpose::Redrive)?;
     let mut selects = |view: &RecordView<'_>| {
         scanner.selects(view).map_err(|error| ToolError {
             kind: ToolErrorKind::Cancelled,
-            message: error.message,
+            message: PageError::from(error).message,
             hint: None,
         })
     };

@@ -6,10 +6,11 @@ use imara_diff::{Algorithm, Diff, InternedInput};
 use serde_json::{Value, json};
 
 use super::{UNKNOWN_OUTCOME, blocking};
-use crate::console::command::quote;
 use crate::console::error::{PageError, Result};
 use crate::console::request::{PageRequest, encode};
-use crate::console::{payload, render, table};
+use crate::console::{render, table};
+use crate::records::command_line::quote;
+use crate::records::payload;
 use crate::registry::serdes::ensure_registered;
 use crate::registry::{
     Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, Version, relative_to,

@@ -4,11 +4,11 @@
 use super::blocking;
 use crate::console::error::Result;
 use crate::console::request::PageRequest;
-use crate::console::scan::decode::OwnedRecord;
 use crate::console::scan::read_recent;
 use crate::records::record::RecordView;
 use crate::registry::serdes::{RecordPart, WriterSchema};
 use crate::registry::{RegistryClient, Version};
+use crate::tools::read::scan::OwnedRecord;
 
 #[derive(Default)]
 pub struct TopicSchemas {

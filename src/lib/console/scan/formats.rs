@@ -1,10 +1,16 @@
 //! The deserializers that a URL selects for keys and values.
 
-use crate::console::command::CommandLine;
+use crate::console::Console;
 use crate::console::error::{PageError, Result};
-use crate::console::payload::Style;
 use crate::console::request::PageRequest;
-use crate::registry::serdes::Decoding;
+use crate::records::command_line::CommandLine;
+use crate::records::payload::Style;
+use crate::records::record::RecordView;
+use crate::registry::serdes::{Decoded, Decoding};
+use crate::tools::read::pipeline::{
+    Decodings, Need, Needs, Nesting, OnError, Pipeline, Presentation, Problem,
+};
+use crate::tools::read::scan::{OwnedRecord, ScanError};
 
 /// The parameters that select formats. `raw` changes the default of both.
 pub const FORMAT_PARAMS: &[&str] = &["key_format", "value_format", "raw"];
@@ -30,6 +36,14 @@ pub const FORMATS: &[(&str, &str)] = &[
 #[derive(Clone, Copy, PartialEq)]
 pub struct Formats(pub [&'static str; 2]);
 
+/// One record in the selected formats.
+pub struct ShownRecord {
+    pub record: OwnedRecord,
+    /// How the key and the value were decoded.
+    pub decoded: [Option<Decoded>; 2],
+    pub problems: Vec<Problem>,
+}
+
 impl Formats {
     pub const AUTO: Formats = Formats(["auto"; 2]);
 
@@ -47,8 +61,43 @@ impl Formats {
         Ok(Formats([format("key_format")?, format("value_format")?]))
     }
 
-    pub fn decodings(self) -> [Decoding; 2] {
-        self.0.map(|name| Decoding::parse(name).unwrap_or(Decoding::Raw))
+    /// Returns a pipeline without filters that needs this of keys and values.
+    pub(in crate::console) fn pipeline(
+        self,
+        console: &Console,
+        need: Need,
+        on_error: OnError,
+    ) -> Pipeline {
+        let [key, value] = self
+            .0
+            .map(|name| (name != "auto").then(|| Decoding::parse(name).unwrap_or(Decoding::Raw)));
+        let decodings = Decodings {
+            key,
+            value,
+            raw_internal: self != Formats::AUTO,
+            registry: console.config.registry.clone(),
+            ..Decodings::default()
+        };
+        let needs = Needs::both(need);
+        let output = Presentation { needs, nesting: Nesting::Decoded, quotes_line_breaks: false };
+        Pipeline { decodings, output, on_error, ..Pipeline::default() }
+    }
+
+    /// Decodes one record. Blocks on the registry.
+    pub(in crate::console) fn show(
+        self,
+        console: &Console,
+        stored: &RecordView<'_>,
+    ) -> Result<ShownRecord> {
+        let mut worker = self.pipeline(console, Need::Displayed, OnError::Fail).worker();
+        let shown = worker.process(stored, |selected| {
+            Ok(ShownRecord {
+                record: OwnedRecord::of(&selected.view),
+                decoded: selected.decoded,
+                problems: selected.problems.clone(),
+            })
+        });
+        Ok(shown.map_err(ScanError::from)?.expect("the pipeline has no filter"))
     }
 
     pub(in crate::console) fn styles(self) -> [Style; 2] {
@@ -65,14 +114,7 @@ impl Formats {
         request: &PageRequest,
         command: CommandLine,
     ) -> CommandLine {
-        self.add_decoding_flags(request.console.config.registry.is_some(), command)
-    }
-
-    pub(super) fn add_decoding_flags(
-        self,
-        has_registry: bool,
-        command: CommandLine,
-    ) -> CommandLine {
+        let has_registry = request.console.config.registry.is_some();
         let names = self.0.map(|name| {
             if matches!(name, "text" | "hex") || (name == "auto" && !has_registry) {
                 "raw"

@@ -2,19 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::{Timestamp, civil};
+use jiff::tz::TimeZone;
 
 use super::formats::Formats;
 use crate::client::{Client, ClientError};
-use crate::console::command::CommandLine;
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::request::PageRequest;
 use crate::console::topology::{check_id, id_text};
-use crate::records::offset_expr::{OffsetExpr, OffsetRange, parse_offset, parse_range};
+use crate::records::command_line::CommandLine;
+use crate::records::offset_expr::{
+    OffsetExpr, OffsetRange, parse_offset, parse_range, parse_typed,
+};
 use crate::records::time::now_ms;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::Order;
+use crate::tools::read::pipeline::OnError;
 use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::scan::Search;
 use crate::tools::read::time_range::{self, TimeFilter};
 use crate::types::{Offset, TopicName};
 
@@ -54,15 +58,6 @@ pub struct Resolved {
     pub unavailable: Option<ClientError>,
 }
 
-/// The condition that records must meet.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Search {
-    All,
-    /// The argument of `klog consume --grep`.
-    Grep(String),
-    Jq(String),
-}
-
 /// Parses the fields From and Before as `klog consume -o` does. Also returns that argument, which is
 /// empty for the whole log.
 fn parse_bounds(from: &str, to: &str, now_ms: i64) -> Result<(OffsetRange, String)> {
@@ -100,26 +95,10 @@ fn parse_bounds(from: &str, to: &str, now_ms: i64) -> Result<(OffsetRange, Strin
     Ok((range, argument))
 }
 
-/// Returns a position as the command line takes it. On a page, the `@` before a time is optional.
+/// Returns a position as the command line takes it. Pages show times in UTC.
 pub fn position_argument(position: &str) -> String {
-    let argument = in_utc(position);
-    let as_time = format!("@{position}");
-    let is_valid = |text: &str| parse_offset(text, now_ms()).is_ok();
-    if !is_valid(&argument) && is_valid(&as_time) { as_time } else { argument }
-}
-
-/// Rewrites a date or time without a zone as `@TIME` in UTC, because pages show UTC. Other
-/// positions are returned unchanged.
-fn in_utc(position: &str) -> String {
-    let text = position.strip_prefix('@').unwrap_or(position).trim_end_matches("UTC").trim();
-    let is_offset = position.bytes().all(|byte| byte.is_ascii_digit())
-        || !text.starts_with(|first: char| first.is_ascii_digit());
-    // `civil::DateTime` would ignore a zone.
-    let has_zone = text.contains('[') || text.parse::<Timestamp>().is_ok();
-    match text.parse::<civil::DateTime>() {
-        Ok(time) if !is_offset && !has_zone => format!("@{time}Z"),
-        _ => position.to_owned(),
-    }
+    let parsed = parse_typed(position, now_ms(), &TimeZone::UTC);
+    parsed.map_or_else(|| position.to_owned(), |(_, argument)| argument)
 }
 
 /// Returns the `klog consume --grep` argument. The pattern is checked here, because the filter's
@@ -141,10 +120,12 @@ impl RecordQuery {
                 let (name, pattern) = text.split_once(':').unwrap_or((text, ""));
                 grep(&format!("h:{name}"), pattern)?
             }
+            ("exact_key", key) => Search::Key(key.to_owned()),
+            ("where", code) => Search::Where(code.to_owned()),
             ("jq", code) => Search::Jq(code.to_owned()),
             (field, _) => {
                 return Err(PageError::invalid(format!(
-                    "cannot search in '{field}': use value, key, header or jq"
+                    "cannot search in '{field}': use value, key, exact_key, header, where or jq"
                 )));
             }
         };
@@ -241,7 +222,7 @@ impl RecordQuery {
         {
             command = command.flag("--tail", &page_len.to_string());
         }
-        command = self.add_filter_flags(command);
+        command = self.add_filter_flags(&self.search, command);
         if self.order == Order::OldestFirst {
             command = command.flag("--order", "time").flag(
                 "-c",
@@ -251,25 +232,21 @@ impl RecordQuery {
         self.formats.add_flags(request, command.switch("-e", !request.has("tail")))
     }
 
-    /// Adds the flags with which `klog topic redrive` selects the same records.
-    pub fn add_redrive_flags(&self, request: &PageRequest, command: CommandLine) -> CommandLine {
-        let decodes = request.has("q")
-            && request.text("in") != "header"
-            && request.console.config.registry.is_some();
-        self.add_filter_flags(command).flag("-s", if decodes { "auto" } else { "" })
+    /// Returns the search for a tool that cannot use the results of an expression.
+    pub fn condition(&self) -> Search {
+        if let Search::Jq(code) = &self.search {
+            return Search::Where(code.clone());
+        }
+        self.search.clone()
     }
 
-    fn add_filter_flags(&self, command: CommandLine) -> CommandLine {
-        let command = command.flag("-o", &self.range_argument);
-        match &self.search {
-            Search::All => command,
-            Search::Grep(text) => command.flag("--grep", text),
-            // The newline ends a comment.
-            Search::Jq(code) => command.flag(
-                "--jq",
-                &format!("try ({code}{})", if code.contains('#') { "\n" } else { "" }),
-            ),
-        }
+    /// Adds the flags with which `klog topic redrive` selects the same records.
+    pub fn add_redrive_flags(&self, command: CommandLine) -> CommandLine {
+        self.add_filter_flags(&self.condition(), command)
+    }
+
+    fn add_filter_flags(&self, search: &Search, command: CommandLine) -> CommandLine {
+        search.add_flags(command.flag("-o", &self.range_argument), OnError::Skip)
     }
 }
 

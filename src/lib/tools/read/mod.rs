@@ -3,6 +3,8 @@
 
 pub mod backward_search;
 pub mod blocking;
+pub mod browse;
 pub mod pipeline;
 pub mod range_reader;
+pub mod scan;
 pub mod time_range;

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klog::internal::console::browse::{Fragment, Payload, Record, Syntax};
+use klog::internal::tools::read::browse::{Fragment, Payload, Record, Syntax};
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Style;

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klog::internal::console::browse::{Payload, Record, Search};
 use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::read::browse::{Payload, Record, Search};
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::style::Style;
@@ -71,6 +71,10 @@ fn title(page: &TopicPage, width: usize) -> Line<'static> {
     let mut scope = String::new();
     if let Some(index) = list.selection.partition {
         scope += &format!("  partition {index}");
+    }
+    let filters = list.filters();
+    if !filters.is_empty() {
+        scope += &format!("  {filters}");
     }
     if list.selection.search != Search::All {
         let mode = page.search_mode.for_text(&page.search_text);

@@ -6,10 +6,10 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use klog::internal::console::browse::{
-    Batch, Browser, Cursor, ReadEnd, ReadError, Reader, Record, Request, Selection,
-};
 use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::read::browse::{
+    Batch, Browser, Cursor, ReadEnd, ReadError, Reader, Record, Request, Search, Selection,
+};
 use klog::internal::types::backoff;
 
 use crate::cmd::screen::table::Scroll;
@@ -139,6 +139,16 @@ impl RecordList {
             is_held_back: false,
             total_offsets: 0,
         }
+    }
+
+    /// Returns the filters of the command line.
+    pub fn filters(&self) -> String {
+        self.browser.filters()
+    }
+
+    /// Returns whether a search or a filter leaves records out.
+    pub fn is_filtered(&self) -> bool {
+        self.selection.search != Search::All || !self.filters().is_empty()
     }
 
     pub fn selected_record(&self) -> Option<&Record> {

@@ -20,11 +20,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klog::client::{ClientConfig, Cluster, Isolation};
-use klog::internal::console::browse::{Browser, BrowserConfig, FORMATS, Formats};
+use klog::internal::records::payload::Style;
+use klog::internal::tools::read::browse::{Browser, BrowserConfig};
+use klog::internal::tools::read::pipeline::{Need, Needs, OnError};
 use klog::types::TopicName;
 
+use super::pipeline::{PipelineArgs, narrow};
 use super::screen::{self, Screen};
-use crate::args::{self, InvalidValue};
+use crate::args;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{Failure, hints};
@@ -44,37 +47,17 @@ struct BrowseArgs {
     #[arg(value_name = "TOPIC")]
     topic: Option<String>,
     /// Only this partition
-    #[arg(short, long, value_name = "N", requires = "topic")]
+    #[arg(short, long, value_name = "N", requires = "topic", conflicts_with = "partitioner")]
     #[arg(value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// Decode records: raw, hex, int64, … [default: auto]
-    ///
-    /// Write key=TYPE or value=TYPE to decode only that part (repeatable). TYPE is auto, raw, text,
-    /// hex, avro, protobuf, json-schema, int16, int32, int64, float, double or uuid. 'auto' decodes
-    /// the records that name a schema in the registry.
-    #[arg(short = 's', long, value_name = "TYPE", value_parser = parse_format)]
-    deserializer: Vec<PartFormat>,
-    /// Schema registry
-    ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file,
-    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
-    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
-    #[arg(long, value_name = "URL", value_parser = args::non_empty)]
-    registry: Option<String>,
+    #[command(flatten)]
+    pipeline: PipelineArgs,
     /// Isolation level [default: committed]
     ///
     /// 'committed' (read_committed) hides the records of open and aborted transactions.
     /// 'uncommitted' (read_uncommitted) shows them.
     #[arg(long, value_name = "LEVEL", value_parser = args::choice(args::ISOLATION_LEVELS))]
     isolation: Option<Isolation>,
-}
-
-/// One value of `-s`.
-#[derive(Clone, Copy)]
-enum PartFormat {
-    Key(&'static str),
-    Value(&'static str),
-    Both(&'static str),
 }
 
 pub fn command() -> Subcommand {
@@ -90,11 +73,14 @@ pub fn command() -> Subcommand {
              c      show the equal 'klog consume' command\n\
              ?      list all keys\n\
              q      quit\n\n\
+             The filter flags apply to every list, together with its search. -s also takes 'text' \
+             and 'hex', which show the stored bytes that way.\n\n\
              It needs a terminal. In a script, use 'klog consume'.",
         )
         .examples(&[
             ("klog browse orders", "Look at the newest records of a topic"),
             ("klog browse", "Choose the topic from a list"),
+            ("klog browse orders --where '.value.total > 10'", "Look at only the large orders"),
             ("klog browse counts -s value=int64", "Show the values as 64-bit integers"),
         ])
         .acls(&[(Resource::Topic, "read")])
@@ -107,6 +93,10 @@ fn run(args: BrowseArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(needs_terminal(args.topic.as_deref(), out).into());
     }
 
+    if args.pipeline.partitioner.is_some() && args.topic.is_none() {
+        return Err(Failure::usage("--partitioner requires a topic").into());
+    }
+
     let request_timeout_ms = REQUEST_TIMEOUT.as_millis().to_string();
     let api_timeout_ms = API_TIMEOUT.as_millis().to_string();
     let defaults = &[
@@ -117,16 +107,20 @@ fn run(args: BrowseArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open_parallel(config)?;
     // These mistakes are reported before the screen opens, with their hints.
     let mut topic = None;
+    let mut partition = args.partition;
     if let Some(name) = &args.topic {
         session.partitions(name, args.partition.map(|index| BTreeSet::from([index])).as_ref())?;
         topic = Some(TopicName::new(name)?);
+        // Only this list is narrowed, because other topics have other numbers of partitions.
+        let mut pipeline = without_styles(&args.pipeline).0.parse()?;
+        partition = narrow(&mut pipeline, &session, name)?.or(partition);
     }
 
     let mut config = session.client.config().clone();
     config.consumer.isolation = args.isolation.unwrap_or(config.consumer.isolation);
     let connection = Connection { config, known: session.client.cluster() };
-    let browser = connection.browser(ctx, args.registry.as_deref(), formats(&args.deserializer))?;
-    let result = session.block_on(browse(&browser, topic, args.partition, out));
+    let browser = connection.browser(ctx, &args.pipeline)?;
+    let result = session.block_on(browse(&browser, topic, partition, out));
     // Do not wait for requests in flight.
     session.shutdown_background();
     Ok(result?)
@@ -152,21 +146,46 @@ pub struct Connection {
 
 impl Connection {
     /// Finds the schema registry and creates the browser.
-    pub fn browser(
-        self,
-        ctx: &Context,
-        registry_url: Option<&str>,
-        formats: Formats,
-    ) -> anyhow::Result<Browser> {
+    pub fn browser(self, ctx: &Context, args: &PipelineArgs) -> anyhow::Result<Browser> {
+        let (args, styles) = without_styles(args);
+        let mut pipeline = args.parse()?;
+        pipeline.on_error = args.on_error.unwrap_or(OnError::Skip);
+        pipeline.output.needs = Needs::both(Need::Displayed);
+        pipeline.decodings.raw_internal = !args.deserializer.is_empty();
+        let registry_url = args.registry.as_deref();
         let registry = session::registry::find(ctx, registry_url)?;
         // The URL on the command line may contain a password, so use the parsed one.
         let shown_url = registry_url.and(registry.as_ref()).map(|registry| registry.url());
         let connection_flags =
             ctx.out.hints.broker_flags() + &hints::format_flag("--registry", shown_url);
+
+        let mut filter_flags = Vec::from_iter(
+            args.filters().into_iter().map(|(flag, value)| (flag, value.to_owned())),
+        );
+        // The command has the partition of the list instead.
+        filter_flags.retain(|(flag, _)| *flag != "--partitioner");
+        match pipeline.on_error {
+            OnError::Skip if !args.conditions.is_empty() => {
+                filter_flags.push(("--on-error", "skip".to_owned()));
+            }
+            OnError::Raw => filter_flags.push(("--on-error", "raw".to_owned())),
+            OnError::Skip | OnError::Fail => {}
+        }
+        let mut decoding_flags = Vec::new();
+        // A pipe gets the stored bytes unless -s is given.
+        if registry.is_some() && args.deserializer.iter().all(|choice| choice.contains('=')) {
+            decoding_flags.push(("-s", "auto".to_owned()));
+        }
+        decoding_flags.extend(args.deserializer.iter().map(|choice| ("-s", choice.clone())));
+        decoding_flags.extend(args.proto_path.iter().map(|dir| ("-I", dir.display().to_string())));
+
+        pipeline.decodings.registry = registry;
         let config = BrowserConfig {
             client: self.config,
-            registry,
-            formats,
+            pipeline,
+            styles,
+            filter_flags,
+            decoding_flags,
             program: super::cluster::current_exe()?,
             connection_flags,
         };
@@ -228,31 +247,28 @@ async fn show_page(screen: &mut Screen, mut page: TopicPage) -> io::Result<Exit>
     }
 }
 
-fn parse_format(text: &str) -> Result<PartFormat, InvalidValue> {
-    let (part, name): (fn(&'static str) -> PartFormat, &str) = match text.split_once('=') {
-        Some(("key", name)) => (PartFormat::Key, name),
-        Some(("value", name)) => (PartFormat::Value, name),
-        _ => (PartFormat::Both, text),
-    };
-    let names = Vec::from_iter(FORMATS.iter().map(|(name, _)| *name));
-    match names.iter().find(|known| **known == name) {
-        Some(name) => Ok(part(name)),
-        None => Err(InvalidValue::new("unknown type")
-            .hint(format!("use TYPE, key=TYPE or value=TYPE with one of {}", names.join(", ")))),
-    }
-}
-
-/// `key=` and `value=` override a type without a prefix, as in `klog consume`.
-fn formats(arguments: &[PartFormat]) -> Formats {
+/// Replaces `text` and `hex` in `-s` with `raw`, and returns how keys and values are then shown.
+fn without_styles(args: &PipelineArgs) -> (PipelineArgs, [Style; 2]) {
+    let mut args = args.clone();
     let mut key = None;
     let mut value = None;
-    let mut both = "auto";
-    for argument in arguments {
-        match *argument {
-            PartFormat::Key(name) => key = Some(name),
-            PartFormat::Value(name) => value = Some(name),
-            PartFormat::Both(name) => both = name,
+    let mut both = Style::Detect;
+    for choice in &mut args.deserializer {
+        let (prefix, name) = choice.split_at(choice.find('=').map_or(0, |at| at + 1));
+        let style = match name {
+            "text" => Style::Text,
+            "hex" => Style::Hex,
+            _ => Style::Detect,
+        };
+        match prefix {
+            "key=" => key = Some(style),
+            "value=" => value = Some(style),
+            "" => both = style,
+            _ => {}
+        }
+        if !matches!(style, Style::Detect) {
+            *choice = format!("{prefix}raw");
         }
     }
-    Formats([key.unwrap_or(both), value.unwrap_or(both)])
+    (args, [key.unwrap_or(both), value.unwrap_or(both)])
 }

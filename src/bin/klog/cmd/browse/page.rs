@@ -3,8 +3,8 @@
 use crossterm::event::KeyCode;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klog::internal::console::browse::{Browser, Extent, Search, Selection};
 use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::read::browse::{Browser, Extent, Search, Selection};
 use klog::types::TopicName;
 
 use super::detail::Detail;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use klog::client::{Cluster, TopicInfo};
-use klog::internal::console::browse::Browser;
+use klog::internal::tools::read::browse::Browser;
 use klog::internal::types::OrderBy as _;
 use klog::types::TopicName;
 use ratatui::Frame;

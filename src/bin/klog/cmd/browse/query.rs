@@ -1,10 +1,10 @@
 //! Parses what the user types at a prompt: a search, a time, an offset or a partition.
 
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, civil};
-use klog::internal::console::browse::Search;
-use klog::internal::records::offset_expr::{OffsetExpr, parse_offset};
+use klog::internal::records::offset_expr::{OffsetExpr, parse_offset, parse_typed};
 use klog::internal::records::time::invalid_time_message;
+use klog::internal::tools::read::browse::Search;
 
 /// Text that starts like this is a jq expression, without a change of the mode.
 const JQ_PREFIXES: [&str; 7] =
@@ -77,7 +77,7 @@ impl SearchMode {
                 })?;
                 Search::Grep(format!("v:{text}"))
             }
-            SearchMode::Jq => Search::Jq(text.to_owned()),
+            SearchMode::Jq => Search::Where(text.to_owned()),
         })
     }
 }
@@ -98,21 +98,10 @@ fn literal_pattern(text: &str) -> String {
 /// Parses a time of today, or any time of `klog consume -o` with or without its `@`.
 pub fn parse_time(text: &str, now: Timestamp, zone: &TimeZone) -> Result<OffsetExpr, String> {
     let text = text.trim().trim_start_matches('@');
-    let is_time_of_day = text.contains(':') && text.chars().all(|c| "0123456789:.".contains(c));
-    let parsed = if is_time_of_day {
-        time_today(text, now, zone).map(|time| OffsetExpr::Time(time.as_millisecond()))
-    } else {
-        parse_offset(&format!("@{text}"), now.as_millisecond()).ok()
-    };
+    let parsed = parse_typed(&format!("@{text}"), now.as_millisecond(), zone).map(|(time, _)| time);
     parsed.ok_or_else(|| {
         format!("'{text}' {}: use -15m, 14:30 or 2026-01-31 14:30", invalid_time_message())
     })
-}
-
-fn time_today(text: &str, now: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
-    let padding = if text.find(':') == Some(1) { "0" } else { "" };
-    let time: civil::Time = format!("{padding}{text}").parse().ok()?;
-    zone.to_timestamp(zone.to_datetime(now).date().to_datetime(time)).ok()
 }
 
 /// Parses `[PARTITION:]OFFSET`.
@@ -152,7 +141,7 @@ mod tests {
             (SearchMode::Header, "trace: 1:2", grep("h:trace:1:2")),
             (SearchMode::Regex, ".value$", grep("v:.value$")),
             (SearchMode::Regex, "(", Err("Invalid regular expression: unclosed group".to_owned())),
-            (SearchMode::Value, ".value.a", Ok(Search::Jq(".value.a".to_owned()))),
+            (SearchMode::Value, ".value.a", Ok(Search::Where(".value.a".to_owned()))),
             (SearchMode::Jq, "", Ok(Search::All)),
         ] {
             assert_eq!(mode.parse(text), expected, "{text}");

@@ -1,6 +1,5 @@
 //! Says how much of the topic a list covers. It is called complete only if nothing was left out.
 
-use klog::internal::console::browse::Search;
 use klog::internal::records::offset_expr::OffsetExpr;
 
 use super::list::{EdgeState, RecordList};
@@ -52,7 +51,7 @@ fn missed_jump(list: &RecordList) -> Option<String> {
         return None;
     }
     let selected = list.selected_record()?;
-    let noun = if list.selection.search == Search::All { "record" } else { "match" };
+    let noun = if list.is_filtered() { "match" } else { "record" };
     match list.origin {
         OffsetExpr::At(offset) if u64::try_from(selected.offset) != Ok(offset) => {
             Some(format!("Offset {offset} has no {noun}, so a nearby one is selected"))
@@ -72,7 +71,7 @@ fn has_stopped(list: &RecordList) -> bool {
 
 /// Returns the status line.
 pub fn summary(list: &RecordList) -> String {
-    let is_search = list.selection.search != Search::All;
+    let is_search = list.is_filtered();
     let count = list.records.len();
     let loaded = match (is_search, count) {
         (true, 1) => "1 match".to_owned(),
@@ -123,10 +122,10 @@ fn lacks_partitions(list: &RecordList) -> bool {
     list.older.unavailable.is_some() || list.newer.unavailable.is_some()
 }
 
-/// Returns whether a finished scan has left records out. A record that cannot be decoded is listed,
-/// but a search cannot look into it.
+/// Returns whether a finished scan has left records out. A search skips a record that it cannot
+/// decode or evaluate.
 fn may_lack_records(list: &RecordList) -> bool {
-    let is_search = list.selection.search != Search::All;
+    let is_search = list.is_filtered();
     list.is_held_back
         || lacks_partitions(list)
         || (is_search && [&list.older, &list.newer].iter().any(|edge| !edge.warnings.is_empty()))

@@ -175,8 +175,7 @@ fn presentation(
     let value = printed(&decodings.value);
     let is_structured = jq.is_some() || matches!(layout, Layout::Json | Layout::Csv);
     let needs = match jq {
-        Some(jq) if jq.needs().key == Need::Unused || jq.may_select_by_key() => jq.needs(),
-        Some(jq) => jq.needs().max(Needs { key, value: Need::Unused }),
+        Some(jq) => jq.needs_showing(key),
         None if matches!(layout, Layout::Csv) => Needs { key, value: Need::Read },
         None if is_structured || args.key_delimiter.is_some() || format_has(&["%k", "%K"]) => {
             Needs { key, value }

@@ -12,13 +12,14 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use klog::client::Client;
 use klog::cluster::{self, Cluster, Home};
-use klog::internal::console::browse::{Browser, Formats};
 use klog::internal::console::sampler::{Sample, Sampler, TopicFilter};
+use klog::internal::tools::read::browse::Browser;
 use klog::types::{BrokerId, TopicName};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::browse::{self, Exit};
+use super::pipeline::PipelineArgs;
 use super::screen::{self, Screen};
 use super::topic::{Missing, TopicSelector};
 use crate::args::{self, patterns};
@@ -126,7 +127,7 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
         browse::lengthen_timeouts(&mut config);
         let connection = browse::Connection { config, known: session.client.cluster() };
         // A wrong registry setting matters only once a topic is opened.
-        let browser = connection.browser(&ctx.quiet(), None, Formats::AUTO);
+        let browser = connection.browser(&ctx.quiet(), &PipelineArgs::default());
         session.block_on(watch(sampler, interval, browser, out))
     } else {
         session.block_on(snapshot(sampler, interval, missing, out))

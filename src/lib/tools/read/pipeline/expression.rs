@@ -48,9 +48,13 @@ impl Expression {
         self.condition_needs
     }
 
-    /// Returns whether the key, decoded or not, can decide if there is a result.
-    pub fn may_select_by_key(&self) -> bool {
-        self.filter.may_select_by("key")
+    /// Like [`Expression::needs`], if a key that the results only pass on is needed as `key`. That
+    /// does not apply if the key can decide whether there is a result.
+    pub fn needs_showing(&self, key: Need) -> Needs {
+        if self.needs.key == Need::Unused || self.filter.may_select_by("key") {
+            return self.needs;
+        }
+        self.needs.max(Needs::of_key(key))
     }
 
     /// Returns whether a result is neither `false` nor `null`. An edited record as a result is an

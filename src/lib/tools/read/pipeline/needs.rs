@@ -1,7 +1,9 @@
 //! What a stage needs of a record's key and value.
 
+use serde::{Deserialize, Serialize};
+
 /// Why a key or a value is decoded, which decides what a failure means. The strongest need counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Need {
     /// It is never decoded.
     #[default]
@@ -21,7 +23,7 @@ pub enum Need {
 }
 
 /// What is needed of a record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Needs {
     /// Of the key.
     pub key: Need,

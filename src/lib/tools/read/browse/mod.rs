@@ -1,5 +1,4 @@
-//! The console's scanner and decoders without HTTP, for `klog browse`. It never joins a group or
-//! writes.
+//! Reads the records of a topic page by page, for `klog browse`. It never joins a group or writes.
 
 mod reader;
 mod record;
@@ -9,23 +8,28 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-pub use super::formats::{FORMATS, Formats};
-pub use super::query::Search;
+use super::pipeline::{OnError, Pipeline};
+pub use super::scan::Search;
+use super::scan::configure_client;
 use crate::client::{Client, ClientConfig, ClientError, Cluster, Isolation, Topics};
-use crate::console::command::CommandLine;
-use crate::console::error::PageError;
+use crate::records::command_line::CommandLine;
 use crate::records::offset_expr::OffsetExpr;
+use crate::records::payload::Style;
 use crate::records::time::format_time;
-use crate::registry::RegistryClient;
-use crate::types::TopicName;
+use crate::types::{TopicName, visible};
 pub use reader::{Batch, Cursor, ReadEnd, ReadError, Reader, Request};
 pub use record::{Fragment, Payload, Record, Syntax};
 
 /// What a [`Browser`] connects to, and how it decodes records.
 pub struct BrowserConfig {
     pub client: ClientConfig,
-    pub registry: Option<RegistryClient>,
-    pub formats: Formats,
+    pub pipeline: Pipeline,
+    /// How keys and values are shown.
+    pub styles: [Style; 2],
+    /// The flags of `klog consume` for the filters of the pipeline, with their values.
+    pub filter_flags: Vec<(&'static str, String)>,
+    /// The same for its deserializers.
+    pub decoding_flags: Vec<(&'static str, String)>,
     /// The klog binary, which runs jq workers.
     pub program: PathBuf,
     /// The quoted flags that select the brokers and the registry in a displayed command.
@@ -45,7 +49,6 @@ pub struct Selection {
     pub topic: TopicName,
     /// `None` selects all partitions.
     pub partition: Option<i32>,
-    /// A jq expression selects the records for which it has a result other than `false` and `null`.
     pub search: Search,
 }
 
@@ -67,7 +70,7 @@ impl Browser {
         let route = &config.client.route;
         let addresses = known.brokers.values().map(|broker| route.address_of(broker));
         config.client.bootstrap_servers.extend(addresses.map(str::to_owned));
-        super::configure_client(&mut config.client);
+        configure_client(&mut config.client);
         Browser { config: Arc::new(config) }
     }
 
@@ -75,7 +78,13 @@ impl Browser {
     pub fn topics(&self) -> BoxFuture<'static, Result<Arc<Cluster>, String>> {
         let client = self.connect();
         let fetch = async move { client.await?.metadata(Topics::All).await };
-        Box::pin(async move { fetch.await.map_err(|error| PageError::from(error).message) })
+        Box::pin(async move { fetch.await.map_err(|error| error.to_string()) })
+    }
+
+    /// Returns the filters that apply to every list, as their flags.
+    pub fn filters(&self) -> String {
+        let flags = self.config.filter_flags.iter().filter(|(flag, _)| *flag != "--on-error");
+        Vec::from_iter(flags.map(|(flag, value)| format!("{flag} {}", visible(value)))).join(" ")
     }
 
     /// Returns the `klog consume` command that prints a selection.
@@ -89,11 +98,11 @@ impl Browser {
                 command.flag("-o", &position_argument(position)).switch("-e", true)
             }
         };
-        let command = match &selection.search {
-            Search::All => command,
-            Search::Grep(text) => command.flag("--grep", text),
-            Search::Jq(code) => command.flag("--jq", &selecting_expression(code)),
-        };
+        let config = &self.config;
+        let command = add_all(command, &config.filter_flags);
+        let is_given = config.filter_flags.iter().any(|(flag, _)| *flag == "--on-error");
+        let on_error = if is_given { OnError::Fail } else { config.pipeline.on_error };
+        let command = selection.search.add_flags(command, on_error);
         self.add_reading_flags(command).to_string()
     }
 
@@ -116,7 +125,7 @@ impl Browser {
             Isolation::ReadCommitted => command,
             Isolation::ReadUncommitted => command.flag("--isolation", "uncommitted"),
         };
-        self.config.formats.add_decoding_flags(self.config.registry.is_some(), command)
+        add_all(command, &self.config.decoding_flags).switch("-J", true)
     }
 
     fn connect(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
@@ -137,14 +146,6 @@ fn position_argument(position: OffsetExpr) -> String {
     }
 }
 
-/// Returns the expression with which `--jq` prints each record that `code` selects, once.
-fn selecting_expression(code: &str) -> String {
-    // The newline ends a comment.
-    let end = if code.contains('#') { "\n" } else { "" };
-    let is_one_select = code.starts_with("select(") && !code.contains(['|', ',', '[']);
-    if is_one_select {
-        format!("try ({code}{end})")
-    } else {
-        format!("try first(select({code}{end}))")
-    }
+fn add_all(command: CommandLine, flags: &[(&str, String)]) -> CommandLine {
+    flags.iter().fold(command, |command, (flag, value)| command.flag(flag, value))
 }

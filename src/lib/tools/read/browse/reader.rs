@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::record::Record;
 use super::{Browser, Selection};
 use crate::client::{Client, ClientError, Isolation, PartitionInfo};
-use crate::console::error::{PageError, Result};
-use crate::console::scan::decode::Decoder;
-use crate::console::scan::formats::Formats;
-use crate::console::scan::{Output, Scanner, is_selection};
 use crate::records::offset_expr::OffsetExpr;
+use crate::records::payload::Style;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::scan::{ScanError, ScanLimit, ScanParams, Scanner};
+use crate::tools::read::time_range::TimeFilter;
 use crate::types::{CollectMap as _, TopicId, TopicPartition};
+
+type Result<T> = std::result::Result<T, ScanError>;
 
 /// The most records that one request returns.
 const PAGE_LEN: usize = 100;
@@ -36,9 +36,8 @@ const NO_TIME_LIMIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// Serves one request at a time. Dropping it cancels the request.
 pub struct Reader {
     requests: mpsc::Sender<Request>,
+    /// Every wait of the scanner fails once it is dropped.
     batches: mpsc::Receiver<Result<Batch>>,
-    /// Carries nothing. Every wait of the scanner fails once it is dropped.
-    _cancellation: mpsc::Receiver<Result<Vec<u8>>>,
 }
 
 /// The page to read.
@@ -111,19 +110,18 @@ impl Reader {
     pub fn start(browser: &Browser, selection: &Selection, delay: Duration) -> Reader {
         let (requests, received) = mpsc::channel(1);
         let (results, batches) = mpsc::channel(2);
-        let (sender, cancellation) = mpsc::channel(1);
-        let output = Output { sender, deadline: Instant::now() + NO_TIME_LIMIT };
+        let limit = ScanLimit::new(&results, Instant::now() + NO_TIME_LIMIT);
         let browser = browser.clone();
         let selection = selection.clone();
         tokio::task::spawn_blocking(move || {
-            if output.wait(tokio::time::sleep(delay)).is_err() {
+            if limit.wait(tokio::time::sleep(delay)).is_err() {
                 return;
             }
-            if let Err(error) = serve(&browser, &selection, &output, received, &results) {
+            if let Err(error) = serve(&browser, &selection, &limit, received, &results) {
                 let _ = results.blocking_send(Err(error));
             }
         });
-        Reader { requests, batches, _cancellation: cancellation }
+        Reader { requests, batches }
     }
 
     /// Requests a page. The previous one must have ended.
@@ -135,10 +133,10 @@ impl Reader {
     /// Returns the next batch, or the error that stopped the reader. Cancel safe.
     pub async fn next(&mut self) -> std::result::Result<Batch, ReadError> {
         let result = self.batches.recv().await;
-        let stopped = || Err(PageError::internal("the scan stopped unexpectedly"));
+        let stopped = || Err(ScanError::Internal("the scan stopped unexpectedly".to_owned()));
         result.unwrap_or_else(stopped).map_err(|error| ReadError {
-            is_retriable: error.status == StatusCode::SERVICE_UNAVAILABLE,
-            message: error.message,
+            is_retriable: error.is_retriable(),
+            message: error.to_string(),
         })
     }
 }
@@ -158,32 +156,35 @@ impl Cursor {
 fn serve(
     browser: &Browser,
     selection: &Selection,
-    output: &Output,
+    limit: &ScanLimit,
     mut requests: mpsc::Receiver<Request>,
     results: &mpsc::Sender<Result<Batch>>,
 ) -> Result<()> {
     let config = &browser.config;
-    let decoder =
-        Decoder::with_registry(config.registry.as_ref(), selection.topic.as_str(), config.formats);
-    let mut scanner =
-        Scanner::start(browser.connect(), decoder, &selection.search, &config.program, output)?;
+    let params = ScanParams {
+        pipeline: config.pipeline.clone(),
+        search: &selection.search,
+        times: TimeFilter::default(),
+        program: &config.program,
+    };
+    let mut scanner = Scanner::start(browser.connect(), params, limit)?;
     let mut follow_at = Instant::now();
     while let Some(request) = requests.blocking_recv() {
         if matches!(request, Request::Latest(_)) {
-            output.wait(tokio::time::sleep_until(follow_at))?;
+            limit.wait(tokio::time::sleep_until(follow_at))?;
             follow_at = Instant::now() + FOLLOW_INTERVAL;
         }
-        let plan = output.wait(Box::pin(Plan::new(&scanner.client, selection, request)))??;
-        read_page(&mut scanner, plan, config.formats, results)?;
+        let plan = limit.wait(Box::pin(Plan::new(&scanner.client, selection, request)))??;
+        read_page(&mut scanner, plan, config.styles, results)?;
     }
     Ok(())
 }
 
 /// Sends a batch before each round of windows, and one at the end.
 fn read_page(
-    scanner: &mut Scanner<'_>,
+    scanner: &mut Scanner,
     plan: Plan,
-    formats: Formats,
+    styles: [Style; 2],
     results: &mpsc::Sender<Result<Batch>>,
 ) -> Result<()> {
     let window_len =
@@ -219,13 +220,11 @@ fn read_page(
             warnings: scanner.warnings().collect(),
             end,
         };
-        results.blocking_send(Ok(batch)).map_err(PageError::internal)?;
+        results.blocking_send(Ok(batch)).map_err(|error| ScanError::Internal(error.to_string()))?;
         if end.is_some() {
             return Ok(());
         }
-        scanner.read_windows(&mut page, &plan.logs, |view, jq_results| {
-            is_selection(jq_results).then(|| Record::of(view, formats))
-        })?;
+        scanner.read_windows(&mut page, &plan.logs, |view, _| Record::of(view, styles))?;
     }
 }
 
@@ -259,7 +258,7 @@ impl Plan {
             }
         };
         if origin.topic_id != topic_id {
-            return Err(PageError::conflict("the topic was deleted and recreated"));
+            return Err(ScanError::Changed("the topic was deleted and recreated".to_owned()));
         }
 
         let unavailable = describe_missing(&(&failed | &origin.excluded), &watermarks);
@@ -291,7 +290,7 @@ fn unread_ranges(
         let end = log.end.get();
         let position = origin.offsets.get(&index).copied().unwrap_or(start);
         if position > end {
-            return Err(PageError::conflict(format!("{tp} was truncated to offset {end}")));
+            return Err(ScanError::Changed(format!("{tp} was truncated to offset {end}")));
         }
         let range = match request {
             Request::Before(_) | Request::Older(_) => start..position,

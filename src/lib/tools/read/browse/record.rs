@@ -1,8 +1,7 @@
 //! A decoded record of bounded size, and its presentation as text without control characters.
 
-use crate::console::payload::{self, Style};
-use crate::console::scan::formats::Formats;
 use crate::records::json;
+use crate::records::payload::{self, Style};
 use crate::records::record::RecordView;
 use crate::types::visible;
 
@@ -51,8 +50,7 @@ pub enum Syntax {
 }
 
 impl Record {
-    pub(super) fn of(view: &RecordView<'_>, formats: Formats) -> Record {
-        let [key_style, value_style] = formats.styles();
+    pub(super) fn of(view: &RecordView<'_>, [key_style, value_style]: [Style; 2]) -> Record {
         let mut headers = Vec::new();
         let mut headers_bytes = 0;
         for header in view.headers.iter().take(HEADERS_MAX) {

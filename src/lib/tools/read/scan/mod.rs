@@ -1,0 +1,393 @@
+//! Searches offset ranges on a blocking thread, for the console and `klog browse`. A scan ends at a
+//! deadline or when nobody waits for it, and its jq expression cannot harm the process.
+
+mod error;
+mod owned_record;
+mod sandbox;
+
+use std::ops::{ControlFlow, Range};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::backward_search::{Page, Timestamps};
+use super::pipeline::{
+    KeyFilter, OnError, Pipeline, PipelineError, Presentation, Problem, ProblemKind, Selection,
+    Worker,
+};
+use super::range_reader::{RangeEvent, RangeReader, Ranges};
+use super::time_range::TimeFilter;
+use crate::client::{Client, ClientConfig, ClientError, Consumer, Fetched, OffsetReset};
+use crate::records::command_line::CommandLine;
+use crate::records::filter::RecordFilter;
+use crate::records::jsonl::Embed;
+use crate::records::record::{HeaderView, RecordView};
+use crate::tools::Reporter;
+use crate::types::{CollectMap as _, Offset, TopicPartition};
+pub use error::ScanError;
+pub use owned_record::OwnedRecord;
+use sandbox::{Evaluated, Job, Outcome, Sandbox};
+pub use sandbox::{JQ_WORKER_NAME, run_jq_worker};
+
+type Result<T> = std::result::Result<T, ScanError>;
+
+/// After a round of windows that took less time, the next windows are larger.
+const QUICK_ROUND: Duration = Duration::from_millis(500);
+const JQ_BATCH_BYTES: usize = 64 << 10;
+
+/// Receives each match, with the results of the jq expression (one per line) if they differ from
+/// the record.
+pub type Sink<'a> = dyn FnMut(&RecordView<'_>, Embed, Option<&str>) -> Result<()> + 'a;
+
+/// What the user has typed to find records. Each kind is a flag of `klog consume`.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Search {
+    All,
+    Grep(String),
+    Key(String),
+    Where(String),
+    Jq(String),
+}
+
+impl Search {
+    /// Adds the flags that find the same records as a scan with this policy.
+    pub fn add_flags(&self, command: CommandLine, on_error: OnError) -> CommandLine {
+        let (flag, text) = match self {
+            Search::All => return command,
+            Search::Grep(text) => return command.flag("--grep", text),
+            Search::Key(key) => return command.flag("--key", key),
+            Search::Where(code) => ("--where", code),
+            Search::Jq(code) => ("--jq", code),
+        };
+        let action = if on_error == OnError::Skip { "skip" } else { "" };
+        command.flag(flag, text).flag("--on-error", action)
+    }
+}
+
+/// Ends the waits of a scan.
+#[derive(Clone)]
+pub struct ScanLimit {
+    abandoned: Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
+    deadline: Instant,
+}
+
+impl ScanLimit {
+    /// Lets a scan run until the deadline, or until the receiver of its results is dropped.
+    pub fn new<T: Send + 'static>(results: &mpsc::Sender<T>, deadline: Instant) -> ScanLimit {
+        let results = results.clone();
+        let abandoned = move || -> BoxFuture<'static, ()> {
+            let results = results.clone();
+            Box::pin(async move { results.closed().await })
+        };
+        ScanLimit { abandoned: Arc::new(abandoned), deadline }
+    }
+
+    /// Blocks on a future, unless the scan must end.
+    pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
+        let stopped = |reason: &str| Err(ScanError::Invalid(format!("the scan {reason}")));
+        Handle::current().block_on(async {
+            tokio::select! {
+                biased;
+                () = (self.abandoned)() => stopped("was cancelled"),
+                () = tokio::time::sleep_until(self.deadline) => stopped("reached its time limit"),
+                output = future => Ok(output),
+            }
+        })
+    }
+}
+
+/// What a scan looks for.
+pub struct ScanParams<'a> {
+    pub pipeline: Pipeline,
+    /// A further filter.
+    pub search: &'a Search,
+    pub times: TimeFilter,
+    /// The klog binary, which runs the expression of `search`.
+    pub program: &'a Path,
+}
+
+/// Finds the records that match.
+pub struct Scanner {
+    pub client: Client,
+    consumer: Consumer,
+    limit: ScanLimit,
+    times: TimeFilter,
+    /// Selects records, and decodes them for `expression` or else for the sink.
+    worker: Worker,
+    expression: Option<SandboxedExpression>,
+    on_error: OnError,
+    /// The first problem of each kind.
+    problems: Vec<Problem>,
+}
+
+/// The last filter, which gets records in batches.
+struct SandboxedExpression {
+    sandbox: Sandbox,
+    /// The records that await it: as they are stored, and as it sees them.
+    pending: Vec<OwnedRecord>,
+    batch: Vec<u8>,
+    /// Decodes its matches for the sink.
+    output: Worker,
+}
+
+impl Scanner {
+    /// Checks the search, and connects.
+    pub fn start(
+        client: BoxFuture<'_, std::result::Result<Client, ClientError>>,
+        ScanParams { mut pipeline, search, times, program }: ScanParams<'_>,
+        limit: &ScanLimit,
+    ) -> Result<Scanner> {
+        let on_error = pipeline.on_error;
+        let mut expression = None;
+        match search {
+            Search::All => {}
+            Search::Grep(text) => {
+                let filter = RecordFilter::parse(text);
+                let filter = filter.map_err(|error| ScanError::Invalid(error.message))?;
+                pipeline.selection.grep.push(filter);
+            }
+            Search::Key(key) => pipeline.selection.key = Some(KeyFilter::new(key)),
+            Search::Where(code) | Search::Jq(code) => {
+                let job = Job {
+                    code: code.clone(),
+                    is_condition: matches!(search, Search::Where(_)),
+                    on_error,
+                    shown_key: pipeline.output.needs.key,
+                };
+                let (sandbox, needs) = limit.wait(Box::pin(Sandbox::start(program, &job)))??;
+                let output = Pipeline { selection: Selection::default(), ..pipeline.clone() };
+                pipeline.output = Presentation { needs, ..Presentation::default() };
+                expression = Some(SandboxedExpression {
+                    sandbox,
+                    pending: Vec::new(),
+                    batch: Vec::new(),
+                    output: output.worker(),
+                });
+            }
+        }
+        let client = limit.wait(client)??;
+        Ok(Scanner {
+            consumer: Consumer::new(&client),
+            client,
+            limit: limit.clone(),
+            times,
+            worker: pipeline.worker(),
+            expression,
+            on_error,
+            problems: Vec::new(),
+        })
+    }
+
+    /// Describes the records that were skipped or not decoded so far.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.problems.iter().map(warning)
+    }
+
+    /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns
+    /// each range's outer timestamps.
+    pub fn read(&mut self, ranges: Ranges, sink: &mut Sink<'_>) -> Result<Timestamps> {
+        let mut reader =
+            self.limit.wait(Box::pin(RangeReader::start(&mut self.consumer, ranges)))??;
+        let mut timestamps = Timestamps::new();
+        while !reader.is_done() {
+            let Some((fetched, end)) =
+                self.limit.wait(Box::pin(next_records(&mut reader, &mut self.consumer)))??
+            else {
+                continue;
+            };
+            let mut outer = None;
+            for_each_view(&fetched, end, &mut |view| {
+                outer.get_or_insert((view.timestamp, view.timestamp)).1 = view.timestamp;
+                self.examine(view, sink)
+            })?;
+            if let Some((first, last)) = outer {
+                timestamps.entry(fetched.tp().partition.get()).or_insert((first, last)).1 = last;
+            }
+        }
+        self.evaluate_pending(sink)?;
+        Ok(timestamps)
+    }
+
+    /// Reads the next windows of `page`, which covers the partitions of `ranges`. `to_row` gets
+    /// each match with its jq results, and makes its row.
+    pub fn read_windows<T>(
+        &mut self,
+        page: &mut Page<T>,
+        ranges: &Ranges,
+        to_row: impl Fn(&RecordView<'_>, Option<&str>) -> T,
+    ) -> Result<()> {
+        let started = Instant::now();
+        let windows = page.windows();
+        let offsets =
+            |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
+        let ranges = ranges
+            .keys()
+            .filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?)))
+            .collect_map();
+        let timestamps = self.read(ranges, &mut |view, _, results| {
+            page.push(view.partition, view.offset, view.timestamp, to_row(view, results));
+            Ok(())
+        })?;
+        page.complete(&windows, &timestamps, started.elapsed() < QUICK_ROUND);
+        Ok(())
+    }
+
+    /// Returns whether one record matches.
+    pub fn selects(&mut self, stored: &RecordView<'_>) -> Result<bool> {
+        self.limit.wait(async {})?;
+        let mut is_selected = false;
+        let sink: &mut Sink<'_> = &mut |_, _, _| {
+            is_selected = true;
+            Ok(())
+        };
+        self.examine(stored, sink)?;
+        self.evaluate_pending(sink)?;
+        Ok(is_selected)
+    }
+
+    fn examine(&mut self, stored: &RecordView<'_>, sink: &mut Sink<'_>) -> Result<()> {
+        if !self.times.contains(stored.timestamp) {
+            return Ok(());
+        }
+        let Scanner { worker, expression, problems, .. } = self;
+        let sunk = worker.process(stored, |selected| {
+            let Some(expression) = expression else {
+                return Ok(sink(&selected.view, selected.embed, None));
+            };
+            sandbox::write_record(&mut expression.batch, &selected.view, selected.embed);
+            expression.pending.push(OwnedRecord::of(stored));
+            Ok(Ok(()))
+        })?;
+        sunk.transpose()?;
+        if !worker.problems().is_empty() {
+            keep_first(problems, worker.problems());
+            // Each unknown schema id blocks on the registry.
+            self.limit.wait(async {})?;
+        }
+        let is_due = self.expression.as_ref().is_some_and(|it| it.batch.len() >= JQ_BATCH_BYTES);
+        if is_due { self.evaluate_pending(sink) } else { Ok(()) }
+    }
+
+    fn evaluate_pending(&mut self, sink: &mut Sink<'_>) -> Result<()> {
+        let Some(expression) = self.expression.as_mut().filter(|it| !it.pending.is_empty()) else {
+            return Ok(());
+        };
+        let SandboxedExpression { sandbox, pending, batch, output } = expression;
+        let evaluated = self.limit.wait(Box::pin(sandbox.run(batch)))??;
+        batch.clear();
+        for (record, Evaluated { outcome, problems }) in pending.drain(..).zip(evaluated) {
+            keep_first(&mut self.problems, &problems);
+            let results = match outcome.map_err(PipelineError::from) {
+                Ok(Outcome::Dropped) => continue,
+                Ok(Outcome::Unchanged) => None,
+                Ok(Outcome::Results(lines)) => Some(lines),
+                Err(error) if self.on_error == OnError::Skip && error.kind.is_bad_record() => {
+                    let skipped = Problem { kind: ProblemKind::Skipped, message: error.message };
+                    keep_first(&mut self.problems, &[skipped]);
+                    continue;
+                }
+                Err(error) => return Err(error.into()),
+            };
+            let headers = record.headers();
+            let sunk = output.process(&record.view(&headers), |selected| {
+                Ok(sink(&selected.view, selected.embed, results.as_deref()))
+            })?;
+            sunk.transpose()?;
+            keep_first(&mut self.problems, output.problems());
+        }
+        Ok(())
+    }
+}
+
+/// Drops the diagnostics of a [`RangeReader`], because a truncation fails a scan.
+struct Silent;
+
+impl Reporter for Silent {
+    fn warn(&self, _: &str) {}
+
+    fn info(&self, _: &str) {}
+
+    fn debug(&self, _: &str) {}
+}
+
+/// Prepares a client config for scans. Whatever a profile sets, they must not create topics or act
+/// as a group.
+pub fn configure_client(config: &mut ClientConfig) {
+    config.allow_auto_create = false;
+    let consumer = &mut config.consumer;
+    consumer.group_id = None;
+    consumer.auto_commit = false;
+    consumer.offset_reset = OffsetReset::Earliest;
+    consumer.partition_bytes_max = 512 << 10;
+    consumer.fetch_bytes_max = 2 << 20;
+    consumer.queued_bytes_max = 4 << 20;
+}
+
+/// Returns the next records and the end of their range. Fails if the offsets no longer refer to the
+/// records that were requested.
+pub async fn next_records(
+    reader: &mut RangeReader,
+    consumer: &mut Consumer,
+) -> Result<Option<(Fetched, Offset)>> {
+    let truncated =
+        |tp: &TopicPartition| ScanError::Changed(format!("{tp} was truncated during the scan"));
+    match reader.next(consumer, &Silent).await? {
+        Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
+            Err(truncated(fetched.tp()))
+        }
+        Some(RangeEvent::Records { fetched, end }) => Ok(Some((fetched, end))),
+        Some(RangeEvent::Truncated { tp, .. }) => Err(truncated(&tp)),
+        Some(RangeEvent::Failed { error: ClientError::TopicRecreated { .. }, .. }) => {
+            Err(ScanError::Changed("the topic was deleted and recreated during the scan".into()))
+        }
+        Some(RangeEvent::Failed { error, .. }) => Err(error.into()),
+        None => Ok(None),
+    }
+}
+
+/// Visits the records of a fetch that precede `end`, until `visit` fails.
+pub fn for_each_view(
+    fetched: &Fetched,
+    end: Offset,
+    visit: &mut dyn FnMut(&RecordView<'_>) -> Result<()>,
+) -> Result<()> {
+    let flow = fetched.for_each(|record| {
+        if record.offset >= end {
+            return ControlFlow::Break(Ok(()));
+        }
+        match visit(&RecordView::of(fetched, record, &HeaderView::all(record))) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(error) => ControlFlow::Break(Err(error)),
+        }
+    })?;
+    flow.break_value().unwrap_or(Ok(()))
+}
+
+/// Describes a problem for a screen.
+pub fn warning(Problem { kind, message }: &Problem) -> String {
+    match kind {
+        ProblemKind::Skipped => format!(
+            "Records that cannot be decoded, or on which the expression fails, are skipped: \
+                 {message}"
+        ),
+        ProblemKind::NotDecoded | ProblemKind::ShownAsStored => {
+            format!("Records that cannot be decoded are shown as stored: {message}")
+        }
+        ProblemKind::WireType | ProblemKind::TrailingBytes => {
+            format!("The schema may be wrong: {message}")
+        }
+    }
+}
+
+fn keep_first(known: &mut Vec<Problem>, problems: &[Problem]) {
+    for problem in problems {
+        if !known.iter().any(|earlier| earlier.kind == problem.kind) {
+            known.push(problem.clone());
+        }
+    }
+}
