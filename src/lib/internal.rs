@@ -585,7 +585,7 @@ pub mod records {
 
     pub mod jq {
         pub use crate::records::jq::{
-            Edit, EditedRecord, JqError, JqErrorKind, JqFilter, JqResult,
+            Edit, EditedRecord, JqError, JqErrorKind, JqFilter, JqInput, JqResult, JqValue,
         };
     }
 

@@ -1,186 +1,314 @@
-//! Filters and projects records with a jq expression.
+//! Selects, projects and edits records with a jq expression.
+//!
+//! An expression gives the result that jq 1.7 gives, or an error. jaq parses it, but does not run
+//! it: its interpreter differs from jq in assignments and in the order of outputs, cannot fail a
+//! comparison, and does not bound its recursion.
 
+mod builtins;
+mod compile;
+mod compute;
+mod dates;
 mod demand;
-mod equality;
+mod document;
+mod edit;
+mod eval;
+mod exception;
+mod expr;
 mod input;
-mod next;
+mod number;
+mod operators;
 mod outline;
+mod paths;
+mod pattern;
+mod stack;
+mod strings;
+mod syntax;
 #[cfg(test)]
 mod tests;
+mod value;
+mod write;
 
 use std::fmt;
-
-use jaq_core::data::JustLut;
-use jaq_core::load::{self, Arena, File, Loader};
-use jaq_core::{Compiler, Ctx, Filter, RunPtr, Vars, native};
-use jaq_json::{Num, Rc, Val};
+use std::sync::Arc;
 
 use self::demand::Demand;
-use self::equality::Equality;
-pub use self::next::{Edit, EditedRecord, JqError, JqErrorKind};
+use self::document::Document;
+pub use self::edit::{Edit, EditedRecord};
+use self::eval::{Emit, Evaluator, Flow};
+use self::exception::{Exception, Quoting};
+use self::expr::Program;
+pub use self::input::JqInput;
 use self::outline::Outline;
+use self::stack::StackBase;
+use self::value::{BYTES_MAX, Guard, ITEMS_MAX, Object, Value, too_large};
+use self::write::Style;
 use super::jsonl::Embed;
 use super::record::RecordView;
+use super::text::excerpt;
 use crate::records::ToolError;
-
-/// Limits the memory for the results of one record, which stops expressions such as `repeat(.)`.
-const RESULTS_BYTES_MAX: usize = 256 << 20;
 
 /// A compiled jq expression. Its input is the record's `jsonl` envelope.
 ///
-/// Evaluation is not sandboxed: an expression can read the environment, loop forever or overflow
-/// the stack.
+/// Evaluation is not sandboxed: an expression can read the environment, loop forever or exhaust
+/// the memory. It needs a stack of 2 MiB.
+#[derive(Clone)]
 pub struct JqFilter {
-    filter: Filter<JustLut<Val>>,
-    /// The part of the input that decides whether there is a result.
+    compiled: Arc<Compiled>,
+    /// The members that are unreadable if they are binary. The others are null then.
+    guard: Guard,
+}
+
+struct Compiled {
+    code: String,
+    program: Program,
+    /// The part of the input that decides whether there is a result, and whether it is true.
     needed_to_decide: Demand,
     /// The part of the input that the results depend on.
     needed_for_results: Demand,
-    equality: Option<Equality>,
     outline: Outline,
-    code: String,
-    is_lenient: bool,
+    /// An expression that names `key_b64` or `value_b64` handles binary data itself.
+    guard: Guard,
 }
 
 /// One output of an expression.
 #[derive(Debug)]
 pub struct JqResult(Vec<u8>);
 
+/// One output of an expression, by type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JqValue<'a> {
+    /// Null, or NaN.
+    Null,
+    /// A boolean.
+    Bool(bool),
+    /// A JSON number, as it is written in the record unless it was computed.
+    Number(&'a str),
+    /// The content of a string.
+    Text(&'a str),
+    /// An array or object as compact JSON.
+    Json(&'a str),
+}
+
+/// The failure of an expression on a record.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct JqError {
+    /// The cause.
+    pub kind: JqErrorKind,
+    /// What failed.
+    pub message: String,
+}
+
+/// The cause of a [`JqError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JqErrorKind {
+    /// The expression touched `key` or `value`, which is not UTF-8. `try` does not catch this.
+    Unreadable(&'static str),
+    /// An expression that must only select has an edited or projected record as its result.
+    Reshaped,
+    /// Any other error.
+    Failed,
+}
+
 impl JqFilter {
-    /// Compiles an expression.
+    /// Compiles an expression. Constant patterns and keys of `hmac` are checked too.
     pub fn parse(code: &str) -> Result<JqFilter, ToolError> {
-        let invalid = |reason: Option<String>| {
-            ToolError::invalid(format!(
-                "invalid jq expression '{code}': {}",
-                reason.unwrap_or_default()
-            ))
-            .hint("example: select(.value.total > 10) | {key, total: .value.total}")
+        let invalid = |reason: String| {
+            let code = excerpt(code.as_bytes());
+            ToolError::invalid(format!("invalid jq expression '{code}': {reason}"))
         };
-        let arena = Arena::default();
-        let corrections = load::parse(include_str!("jq/corrections.jq"), |parser| parser.defs())
-            .expect("the definitions are valid");
-        let standard = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
-        let modules = Loader::new(standard.chain(corrections))
-            .load(&arena, File { code, path: () })
-            .map_err(|errors| invalid(errors.first().and_then(|(_, error)| syntax_error(error))))?;
-        let tojson: RunPtr<JustLut<Val>> =
-            |cv| native::bome(to_json(&cv.1).map(Val::utf8_str).map_err(jaq_json::Error::str));
-        let json_funs = jaq_json::funs::<JustLut<Val>>().filter(|(name, ..)| *name != "tojson");
-        let json_funs =
-            json_funs.chain([native::run::<JustLut<Val>>(("tojson", native::v(0), tojson))]);
-        let compiler =
-            Compiler::default().with_funs(jaq_core::funs().chain(jaq_std::funs()).chain(json_funs));
-        let filter = compiler.compile(modules).map_err(|errors| {
-            let undefined = errors.iter().flat_map(|(_, undefined)| undefined).next();
-            let error = invalid(
-                undefined.map(|(name, kind)| format!("undefined {} '{name}'", kind.as_str())),
-            );
-            if matches!(undefined, Some(("@csv" | "@tsv", _))) {
-                error.hint("return an array or an object, and add --output csv")
-            } else {
-                error
-            }
-        })?;
-        let term = load::parse(code, |parser| parser.term());
-        Ok(JqFilter {
-            filter,
+        let example = "example: select(.value.total > 10) | {key, total: .value.total}";
+        let term = syntax::parse(code).map_err(|reason| invalid(reason).hint(example))?;
+        let program = compile::compile(&term).map_err(invalid)?;
+        let outline = Outline::of_expression(&term);
+        let guard = Guard {
+            is_record: true,
+            key: !outline.names_base64_of("key"),
+            value: !outline.names_base64_of("value"),
+        };
+        let compiled = Compiled {
             code: code.to_owned(),
-            is_lenient: false,
-            needed_to_decide: Demand::of_expression(code, &Demand::TYPE_ONLY),
-            needed_for_results: Demand::of_expression(code, &Demand::Whole),
-            equality: term.as_ref().and_then(Equality::of_expression),
-            outline: term.as_ref().map(Outline::of_expression).unwrap_or_default(),
-        })
+            program,
+            needed_to_decide: Demand::of_expression(&term, &Demand::TYPE_ONLY),
+            needed_for_results: Demand::of_expression(&term, &Demand::Whole),
+            outline,
+            guard,
+        };
+        Ok(JqFilter { compiled: Arc::new(compiled), guard })
+    }
+
+    /// Returns a filter that sees a binary key or value as null, except in [`JqFilter::edit`].
+    pub fn lenient(&self) -> JqFilter {
+        JqFilter { guard: Guard { key: false, value: false, ..self.guard }, ..self.clone() }
     }
 
     /// Returns whether the results can depend on this member of the input, if only because they
     /// include it.
     pub fn may_use(&self, member: &str) -> bool {
-        self.needed_for_results.of_member(member.as_bytes()).is_some()
+        self.compiled.needed_for_results.includes(member)
     }
 
-    /// Returns whether this member of the input can decide if a record is selected.
+    /// Returns whether this member of the input can decide if there is a result, or a true one.
     pub fn may_select_by(&self, member: &str) -> bool {
-        self.needed_to_decide.of_member(member.as_bytes()).is_some()
+        self.compiled.needed_to_decide.includes(member)
+    }
+
+    /// Returns whether the text of the expression names this member of the input.
+    pub fn names(&self, member: &str) -> bool {
+        self.compiled.outline.names(member)
     }
 
     /// Returns whether the expression needs the content of `key` or `value`: it names that member,
     /// and does not also handle binary data by naming its `_b64` form.
     pub fn reads(&self, member: &str) -> bool {
-        self.outline.names(member) && !self.outline.names_base64_of(member)
+        self.names(member) && !self.compiled.outline.names_base64_of(member)
     }
 
-    /// Returns the results for a record, or the message of a run-time error. No results means that
-    /// the record is filtered out.
-    fn run_record(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, String> {
-        self.run_on(&|demand| input::of_record(record, embed, demand))
-    }
-
-    /// Returns whether one of a record's results is an edited copy of it. That is an object which
-    /// is neither the input nor a part of it, and which has the record's metadata or comes from an
-    /// expression that assigns or deletes.
-    pub fn has_edited(&self, record: &RecordView<'_>, embed: Embed, results: &[JqResult]) -> bool {
-        let mut objects = results
-            .iter()
-            .filter(|result| result.json().starts_with(b"{"))
-            .filter_map(|result| input::of_json(result.json(), &Demand::Whole).ok())
-            .filter(|object| self.outline.has_edit || has_metadata(object))
-            .peekable();
-        if objects.peek().is_none() {
-            return false;
-        }
-        let input = input::of_record(record, embed, &Demand::Whole);
-        input.is_ok_and(|input| objects.any(|object| !is_part_of(&object, &input)))
+    /// Returns the results for a record. No results means that the record is filtered out.
+    pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, JqError> {
+        self.results(self.root(&JqInput::new(record, embed)))
     }
 
     /// Like [`JqFilter::run`], for an envelope that is already JSON text.
     pub fn run_json(&self, envelope: &[u8]) -> Result<Vec<JqResult>, String> {
-        self.run_on(&|demand| input::of_json(envelope, demand))
+        let text = String::from_utf8_lossy(envelope);
+        let document = Document::parse(&text).map_err(|error| error.to_string())?;
+        self.results(document.root().value()).map_err(|error| error.message)
     }
 
-    /// A search drops most records, so it first builds only what is needed to decide that.
-    fn run_on(
+    /// Returns whether a result is neither `false` nor `null`.
+    pub fn selects(&self, record: &RecordView<'_>, embed: Embed) -> Result<bool, JqError> {
+        let input = JqInput::new(record, embed);
+        let mut is_selected = false;
+        self.evaluate(self.root(&input), &mut |result| {
+            is_selected |= result.is_true();
+            Ok(())
+        })?;
+        Ok(is_selected)
+    }
+
+    /// Like [`JqFilter::selects`], where the caller writes the record unchanged. A string, array
+    /// or object that is not the record or a part of it is [`JqErrorKind::Reshaped`], because its
+    /// author expects an edit.
+    pub fn selects_unchanged(
         &self,
-        build_input: &dyn Fn(&Demand) -> Result<Val, String>,
-    ) -> Result<Vec<JqResult>, String> {
-        let input = build_input(&self.needed_to_decide)?;
-        if self.equality.as_ref().is_some_and(|equality| equality.is_false_for(&input)) {
-            return Ok(Vec::new());
+        record: &RecordView<'_>,
+        embed: Embed,
+    ) -> Result<bool, JqError> {
+        let input = JqInput::new(record, embed);
+        let root = self.root(&input);
+        let mut is_selected = false;
+        let mut is_reshaped = false;
+        self.evaluate(root.clone(), &mut |result| {
+            is_selected |= result.is_true();
+            let has_content = result.is_container() || result.as_str().is_some();
+            is_reshaped |= has_content && !operators::is_part_of(&result, &root);
+            Ok(())
+        })?;
+        if is_reshaped {
+            let message = "the result is not the record or a part of it".to_owned();
+            return Err(JqError { kind: JqErrorKind::Reshaped, message });
         }
-        if self.needed_to_decide == self.needed_for_results {
-            return self.evaluate(input);
-        }
-        if !self.has_result_or_error(input) {
-            return Ok(Vec::new());
-        }
-        let input = build_input(&self.needed_for_results)?;
-        self.evaluate(input)
+        Ok(is_selected)
     }
 
-    fn has_result_or_error(&self, input: Val) -> bool {
-        self.filter.id.run((self.context(), input)).next().is_some()
+    /// Returns the records that the expression makes of this one. An error never quotes data.
+    ///
+    /// A tombstone stays one: edits of its value are skipped, and the others apply.
+    pub fn edit(
+        &self,
+        record: &RecordView<'_>,
+        embed: Embed,
+    ) -> Result<Vec<EditedRecord>, JqError> {
+        let input = JqInput::new(record, embed);
+        let object = Object::Lazy(&input, self.compiled.guard);
+        let evaluator = Evaluator { keeps_tombstone: record.value.is_none(), ..self.evaluator() };
+        let mut records = Vec::new();
+        let mut bytes_len = 0;
+        let root = Value::Object(object.clone());
+        let flow = self.evaluate_with(&evaluator, root, &mut |result| {
+            let edited = EditedRecord::of(&result, &object, record)?;
+            bytes_len += edited.size(record);
+            records.push(edited);
+            if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
+        });
+        flow.map_err(|error| JqError::of(&error, Quoting::OnlyFrom(&self.compiled.code)))?;
+        Ok(records)
     }
 
-    fn context(&self) -> Ctx<'_, JustLut<Val>> {
-        Ctx::<JustLut<Val>>::new(&self.filter.lut, Vars::new([]))
+    /// Calls `each` with each result.
+    pub fn values(
+        &self,
+        input: &JqInput<'_>,
+        each: &mut dyn FnMut(JqValue<'_>),
+    ) -> Result<(), JqError> {
+        self.evaluate(self.root(input), &mut |result| {
+            match &result {
+                Value::Null => each(JqValue::Null),
+                Value::Bool(flag) => each(JqValue::Bool(*flag)),
+                Value::Number(number::Number::Integer(integer)) => {
+                    each(JqValue::Number(itoa::Buffer::new().format(*integer)));
+                }
+                Value::Number(number) => match &*number.as_written() {
+                    "null" => each(JqValue::Null),
+                    text => each(JqValue::Number(text)),
+                },
+                Value::String(text) => each(JqValue::Text(text)),
+                Value::Array(_) | Value::Object(_) => {
+                    each(JqValue::Json(&write::to_json(&result)?))
+                }
+            }
+            Ok(())
+        })
     }
 
-    fn evaluate(&self, input: Val) -> Result<Vec<JqResult>, String> {
+    fn root<'a>(&self, input: &'a JqInput<'_>) -> Value<'a> {
+        Value::Object(Object::Lazy(input, self.guard))
+    }
+
+    fn results<'a>(&'a self, input: Value<'a>) -> Result<Vec<JqResult>, JqError> {
         let mut results = Vec::new();
         let mut bytes_len = 0;
-        for result in self.filter.id.run((self.context(), input)) {
-            let value = result.map_err(|exception| match exception.get_err() {
-                Ok(error) => super::text::excerpt(error.to_string().as_bytes()),
-                Err(_) => "the expression called halt".to_owned(),
-            })?;
-            let json = to_json(&value)?.into_bytes();
+        self.evaluate(input, &mut |result| {
+            let json = write::to_bytes(&result, Style::Result)?;
             bytes_len += json.capacity() + size_of::<JqResult>();
-            if bytes_len > RESULTS_BYTES_MAX {
-                return Err(format!("the results exceed {} MiB", RESULTS_BYTES_MAX >> 20));
-            }
             results.push(JqResult(json));
-        }
+            if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
+        })?;
         Ok(results)
+    }
+
+    fn evaluate<'a>(&'a self, input: Value<'a>, emit: Emit<'_, 'a>) -> Result<(), JqError> {
+        let flow = self.evaluate_with(&self.evaluator(), input, emit);
+        flow.map_err(|error| JqError::of(&error, Quoting::All))
+    }
+
+    fn evaluate_with<'a>(
+        &'a self,
+        evaluator: &Evaluator<'a>,
+        input: Value<'a>,
+        emit: Emit<'_, 'a>,
+    ) -> Flow<'a> {
+        let mut count = 0;
+        evaluator.run(&self.compiled.program.main, None, input, &mut |result| {
+            count += 1;
+            if count > ITEMS_MAX { Err(too_large()) } else { emit(result) }
+        })
+    }
+
+    fn evaluator(&self) -> Evaluator<'_> {
+        let functions = &self.compiled.program.functions;
+        Evaluator { functions, stack: StackBase::here(), keeps_tombstone: false }
+    }
+}
+
+impl JqError {
+    fn of(exception: &Exception<'_>, quoting: Quoting<'_>) -> JqError {
+        let kind = match exception {
+            Exception::Unreadable(member) => JqErrorKind::Unreadable(member),
+            _ => JqErrorKind::Failed,
+        };
+        JqError { kind, message: exception.describe(quoting) }
     }
 }
 
@@ -205,91 +333,4 @@ impl JqResult {
     pub fn text(&self) -> std::borrow::Cow<'_, [u8]> {
         super::json::content(&self.0).ok().flatten().unwrap_or(self.json().into())
     }
-}
-
-/// Returns whether a value has most of the members that describe a record in its envelope.
-fn has_metadata(value: &Val) -> bool {
-    const NAMES: [&str; 7] =
-        ["topic", "partition", "offset", "timestamp", "timestamp_type", "leader_epoch", "headers"];
-    let Val::Obj(members) = value else { return false };
-    let found = NAMES.into_iter().filter(|name| members.contains_key(&Val::utf8_str(*name)));
-    found.count() >= NAMES.len() - 2
-}
-
-/// Returns whether `part` equals `whole` or a value that is nested in it.
-fn is_part_of(part: &Val, whole: &Val) -> bool {
-    if part == whole {
-        return true;
-    }
-    match whole {
-        Val::Arr(items) => items.iter().any(|item| is_part_of(part, item)),
-        Val::Obj(members) => members.values().any(|member| is_part_of(part, member)),
-        Val::Null | Val::Bool(_) | Val::Num(_) | Val::TStr(_) | Val::BStr(_) => false,
-    }
-}
-
-/// Prints a value as jq does. jaq prints a superset of JSON, with `NaN`, `Infinity`, byte strings
-/// and keys of any type.
-fn to_json(value: &Val) -> Result<String, String> {
-    Ok(if is_json(value) { value.to_string() } else { nearest_json(value)?.to_string() })
-}
-
-fn is_json(value: &Val) -> bool {
-    match value {
-        Val::Null | Val::Bool(_) | Val::TStr(_) | Val::Num(Num::Int(_) | Num::BigInt(_)) => true,
-        Val::Num(Num::Float(number)) => number.is_finite(),
-        Val::Num(Num::Dec(text)) => super::json::is_valid(text.as_bytes()),
-        Val::BStr(_) => false,
-        Val::Arr(items) => items.iter().all(is_json),
-        Val::Obj(members) => {
-            members.iter().all(|(key, value)| matches!(key, Val::TStr(_)) && is_json(value))
-        }
-    }
-}
-
-fn nearest_json(value: &Val) -> Result<Val, String> {
-    let largest = |sign| Val::Num(Num::Dec(Rc::new(format!("{sign}1.7976931348623157e+308"))));
-    let member = |(key, value): (&Val, &Val)| match key {
-        Val::TStr(_) => Ok((key.clone(), nearest_json(value)?)),
-        _ => Err(format!(
-            "the object key {} is not a string; convert it with tostring",
-            super::text::excerpt(key.to_string().as_bytes())
-        )),
-    };
-    Ok(match value {
-        Val::Num(Num::Float(number)) if number.is_nan() => Val::Null,
-        Val::Num(Num::Float(number)) if number.is_infinite() => {
-            largest(if *number < 0.0 { "-" } else { "" })
-        }
-        // A spelling that JSON lacks, such as `+1.5`.
-        Val::Num(Num::Dec(text)) if !is_json(value) => {
-            nearest_json(&Val::Num(Num::Float(text.parse().unwrap_or(f64::NAN))))?
-        }
-        Val::BStr(_) => {
-            return Err(
-                "JSON has no byte strings; convert the result of tobytes with tostring or @base64"
-                    .to_owned(),
-            );
-        }
-        Val::Arr(items) => items.iter().map(nearest_json).collect::<Result<_, _>>()?,
-        Val::Obj(members) => Val::obj(members.iter().map(member).collect::<Result<_, _>>()?),
-        Val::Null | Val::Bool(_) | Val::TStr(_) | Val::Num(_) => value.clone(),
-    })
-}
-
-fn syntax_error(error: &load::Error<&str>) -> Option<String> {
-    let (expected, found) = match error {
-        load::Error::Io(_) => return Some("modules are not supported".to_owned()),
-        load::Error::Lex(errors) => {
-            errors.first().map(|(expected, found)| (expected.as_str(), *found))?
-        }
-        load::Error::Parse(errors) => {
-            errors.first().map(|(expected, found)| (expected.as_str(), *found))?
-        }
-    };
-    Some(if found.is_empty() {
-        format!("expected {expected} at the end")
-    } else {
-        format!("expected {expected} at '{found}'")
-    })
 }

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::ops::Range;
 
 use serde::de::{Deserializer, Visitor};
 
@@ -40,48 +41,42 @@ impl<'a> Scanner<'a> {
 
     /// Returns the text of the next value. A number at the end of the input counts as complete.
     pub fn value(&mut self) -> Result<&'a [u8], SyntaxError> {
-        self.nested_value(0)
-    }
-
-    /// Like [`Scanner::value`], for a value that is nested in `depth` arrays and objects.
-    #[inline]
-    pub fn nested_value(&mut self, depth: usize) -> Result<&'a [u8], SyntaxError> {
         self.next_token()?;
         let start = self.at;
-        self.skip_value(depth)?;
+        self.skip_value(0)?;
         Ok(&self.input[start..self.at])
     }
 
-    /// Moves into an object that is nested in `depth` arrays and objects.
-    pub fn enter_object(&mut self, depth: usize) -> Result<(), SyntaxError> {
+    /// Moves past the opening bracket of a value that is nested in `depth` arrays and objects.
+    #[inline(always)]
+    pub fn enter(&mut self, depth: usize) -> Result<(), SyntaxError> {
         if depth == DEPTH_MAX {
             return Err(SyntaxError::TooDeep);
         }
-        self.next_token()?;
-        self.require("an object", |byte| byte == b'{')
+        self.at += 1;
+        Ok(())
     }
 
-    /// Moves to the value of the object's next member, and returns the quoted name. After the last
-    /// member, moves out of the object and returns `None`.
-    #[inline]
-    pub fn next_member(&mut self, is_first: bool) -> Result<Option<&'a [u8]>, SyntaxError> {
-        if self.next_token()? == b'}' {
+    /// Moves to the next member or element. After the last, moves past `close` and returns false.
+    #[inline(always)]
+    pub fn has_child(&mut self, close: u8, is_first: bool) -> Result<bool, SyntaxError> {
+        if self.next_token()? == close {
             self.at += 1;
-            return Ok(None);
+            return Ok(false);
         }
         if !is_first {
             self.require("a comma or a closing bracket", |byte| byte == b',')?;
         }
-        self.member_name().map(Some)
+        Ok(true)
     }
 
-    /// Moves past a member's name and colon, and returns the quoted name.
+    /// Moves past a member's name and colon, and returns the position of the quoted name.
     #[inline(always)]
-    fn member_name(&mut self) -> Result<&'a [u8], SyntaxError> {
+    pub fn member_name(&mut self) -> Result<Range<usize>, SyntaxError> {
         self.next_token()?;
         let start = self.at;
         self.skip_string()?;
-        let name = &self.input[start..self.at];
+        let name = start..self.at;
         self.next_token()?;
         self.require("a colon", |byte| byte == b':')?;
         Ok(name)
@@ -131,9 +126,8 @@ impl<'a> Scanner<'a> {
         match self.next_token()? {
             b'"' => self.skip_string(),
             b'-' | b'0'..=b'9' => self.skip_number(),
-            b'{' | b'[' if depth == DEPTH_MAX => Err(SyntaxError::TooDeep),
-            b'{' => self.skip_container(b'}', depth + 1),
-            b'[' => self.skip_container(b']', depth + 1),
+            b'{' => self.skip_container(b'}', depth),
+            b'[' => self.skip_container(b']', depth),
             b't' => self.skip_literal("true"),
             b'f' => self.skip_literal("false"),
             b'N' | b'I' | b'/' => {
@@ -145,19 +139,15 @@ impl<'a> Scanner<'a> {
 
     #[inline(never)]
     fn skip_container(&mut self, close: u8, depth: usize) -> Result<(), SyntaxError> {
-        self.at += 1;
+        self.enter(depth)?;
         let mut is_first = true;
-        while self.next_token()? != close {
-            if !is_first {
-                self.require("a comma or a closing bracket", |byte| byte == b',')?;
-            }
+        while self.has_child(close, is_first)? {
             is_first = false;
             if close == b'}' {
                 self.member_name()?;
             }
-            self.skip_value(depth)?;
+            self.skip_value(depth + 1)?;
         }
-        self.at += 1;
         Ok(())
     }
 
@@ -315,6 +305,17 @@ pub(super) fn content(json: &[u8]) -> Result<Option<Cow<'_, [u8]>>, &'static str
     unescaped
         .map(|bytes| Some(Cow::Owned(bytes)))
         .map_err(|_| "the string has an unpaired surrogate escape")
+}
+
+/// Decodes a valid string. An unpaired surrogate escape becomes U+FFFD.
+pub(super) fn lossy_text(json: &str) -> String {
+    let decoded = serde_json::Deserializer::from_str(json).deserialize_bytes(BytesVisitor);
+    String::from_utf8(decoded.unwrap_or_default()).unwrap_or_else(|error| {
+        // A surrogate is three invalid bytes, of which only the first is 0xED.
+        let chunks = error.as_bytes().utf8_chunks();
+        let replacement = |invalid: &[u8]| if invalid == [0xed] { "\u{fffd}" } else { "" };
+        chunks.flat_map(|chunk| [chunk.valid(), replacement(chunk.invalid())]).collect()
+    })
 }
 
 struct BytesVisitor;

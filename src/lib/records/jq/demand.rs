@@ -1,15 +1,14 @@
-//! Works out which parts of its input a jq expression can observe.
+//! Works out which parts of its input a jq expression can observe, and so must be decoded.
 //!
 //! The analysis runs backwards, from what is needed of a term's outputs to what is needed of its
-//! input. Only indexing by a literal name and tests for truth need less than a whole value. Neither
-//! can fail on an object, so no error message shows an object that lacks members. Any term that is
-//! not known here needs its whole input.
+//! input. Only indexing by a literal name and tests for truth need less than a whole value. Any term
+//! that is not known here needs its whole input.
 
 use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{BinaryOp, Pattern};
 use jaq_core::path::{Part, Path};
 
-pub(super) type Term<'a> = jaq_core::load::parse::Term<&'a str>;
+use super::syntax::{Term, literal_text};
 
 /// The part of a JSON value that is needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,21 +22,17 @@ impl Demand {
     /// Enough to tell the type of a value, and whether it is true.
     pub const TYPE_ONLY: Demand = Demand::Members(Vec::new());
 
-    /// Returns what the expression `code` needs of its input, if `output` is needed of its results.
-    pub fn of_expression(code: &str, output: &Demand) -> Demand {
-        match jaq_core::load::parse(code, |parser| parser.term()) {
-            Some(term) => of_term(&term, output),
-            None => Demand::Whole,
-        }
+    /// Returns what an expression needs of its input, if `output` is needed of its results.
+    pub fn of_expression(term: &Term<'_>, output: &Demand) -> Demand {
+        of_term(term, output)
     }
 
-    /// Returns what is needed of an object's member, or `None` if it can be left out.
-    pub fn of_member(&self, name: &[u8]) -> Option<&Demand> {
+    /// Returns whether a member of the record is needed, as text or in its `_b64` form.
+    pub fn includes(&self, member: &str) -> bool {
         match self {
-            Demand::Whole => Some(&Demand::Whole),
+            Demand::Whole => true,
             Demand::Members(members) => {
-                let (_, demand) = members.iter().find(|(known, _)| known.as_bytes() == name)?;
-                Some(demand)
+                members.iter().any(|(name, _)| name.strip_suffix("_b64").unwrap_or(name) == member)
             }
         }
     }
@@ -141,13 +136,6 @@ fn of_index(index: &Term<'_>, output: Demand) -> Demand {
         Some(name) => Demand::member(name, output),
         None => Demand::Whole,
     }
-}
-
-/// Returns the text of a string that has neither escapes nor interpolation.
-pub(super) fn literal_text<'a>(term: &Term<'a>) -> Option<&'a str> {
-    let Term::Str(None, parts) = term else { return None };
-    let [StrPart::Str(text)] = parts.as_slice() else { return None };
-    Some(text)
 }
 
 fn of_operation(

@@ -1,4 +1,4 @@
-//! Finds the members of its input that a jq expression names, and whether it edits anything.
+//! Finds the members of its input that a jq expression names.
 //!
 //! [`Demand`](super::demand::Demand) bounds what an expression may observe. This analysis gives
 //! what it asks for: `del(.value.email)` names `value`, and `del(.headers)` does not, although both
@@ -10,7 +10,7 @@ use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{BinaryOp, Pattern};
 use jaq_core::path::Part;
 
-use super::demand::{Term, literal_text};
+use super::syntax::{Term, literal_text};
 
 /// What the text of an expression says about its use of a record.
 #[derive(Debug, Default)]
@@ -18,8 +18,6 @@ pub(super) struct Outline {
     members: BTreeSet<String>,
     /// The variables that are bound to the record.
     aliases: BTreeSet<String>,
-    /// Whether the expression assigns or deletes.
-    pub has_edit: bool,
 }
 
 impl Outline {
@@ -139,12 +137,10 @@ impl Outline {
                 false
             }
             BinaryOp::Update => {
-                self.has_edit = true;
                 self.visit(right, is_left_record);
                 on_record
             }
             BinaryOp::Assign | BinaryOp::UpdateMath(_) | BinaryOp::UpdateAlt => {
-                self.has_edit = true;
                 self.visit(right, on_record);
                 on_record
             }
@@ -152,7 +148,6 @@ impl Outline {
     }
 
     fn visit_call(&mut self, name: &str, arguments: &[Term<'_>], on_record: bool) -> bool {
-        self.has_edit |= matches!(name, "del" | "delpaths" | "setpath");
         if on_record && matches!(name, "recurse" | "walk") {
             self.members.insert("value".to_owned());
         }

@@ -1,298 +1,345 @@
-//! Checks that partial inputs change no result, and that the corrected filters agree with jq.
-
-use proptest::prelude::*;
-use proptest::sample::select;
-use proptest::test_runner::RngSeed;
+//! Checks results against those of jq 1.7.1, and the rules for binary data, edits and limits.
 
 use super::*;
 use crate::records::jsonl;
 use crate::records::record::{BatchMetadata, HeaderView, LogOffsets};
 
-/// Writes a demand as `{a,b{c}}`, in which a name without braces is needed whole.
-fn outline(demand: &Demand) -> String {
-    let Demand::Members(members) = demand else { return String::new() };
-    let mut names: Vec<String> =
-        members.iter().map(|(name, demand)| format!("{name}{}", outline(demand))).collect();
-    names.sort();
-    format!("{{{}}}", names.join(","))
-}
+const HEADERS: &[HeaderView<'static>] = &[
+    HeaderView { name: b"source", value: Some(b"web") },
+    HeaderView { name: b"trace", value: Some(b"\xff") },
+];
 
-#[test]
-fn common_expressions_need_only_the_fields_that_they_name() {
-    for (code, to_decide, to_print) in [
-        ("empty", "{}", "{}"),
-        ("select(.value.id == 5)", "{value{id}}", ""),
-        ("select(.value.a.b | test(\"x\")) | .value", "{value{a{b}}}", "{value}"),
-        (
-            ".value | select(has(\"a\") and (.b | not)) | .c",
-            "{value{a{},b{},c{}}}",
-            "{value{a{},b{},c}}",
-        ),
-        ("{key, total: .value.total}", "{key,value{total}}", "{key,value{total}}"),
-        (
-            "select(.value.items[].id > .offset) | .key",
-            "{key{},offset,value{items}}",
-            "{key,offset,value{items}}",
-        ),
-        ("select(keys | length > 3)", "", ""),
-        ("def select(f): .; select(.key) | .key", "", ""),
-    ] {
-        let found = [Demand::TYPE_ONLY, Demand::Whole]
-            .map(|output| outline(&Demand::of_expression(code, &output)));
-        assert_eq!(found, [to_decide, to_print], "{code}");
-    }
-}
-
-#[test]
-fn an_expression_reads_the_value_only_if_it_names_that_of_the_record() {
-    for (code, expected) in [
-        (".value", true),
-        ("{value}", true),
-        ("del(.value.email)", true),
-        ("del(.. | .email?)", true),
-        ("select(.offset > 1) | .value.a = 1", true),
-        ("select(any(.value.items[]; . > 1)) | del(.headers)", true),
-        (". as $record | .headers[] | $record.value", true),
-        (".", false),
-        ("del(.headers)", false),
-        (".value // .value_b64", false),
-        ("del(.value, .value_b64)", false),
-        (".headers | map({(.name): .value})", false),
-        ("select(any(.headers[]; .value == 1))", false),
-        ("with_entries(select(.value != null))", false),
-    ] {
-        let filter = JqFilter::parse(code).expect("the expression is valid");
-        assert_eq!(filter.reads("value"), expected, "{code}");
-    }
-}
-
-#[test]
-fn the_input_lacks_the_members_that_are_not_needed() {
-    let demand = Demand::of_expression("[.offset, .value.a.b]", &Demand::Whole);
-    let value = br#"{"a": {"b": [1], "c": 2}, "d": 3}"#;
-    let input = input::of_record(&record(None, Some(value)), Embed::Value, &demand);
-    assert_eq!(input.expect("is JSON").to_string(), r#"{"offset":42,"value":{"a":{"b":[1]}}}"#);
-}
-
-/// The expected results are those of jq 1.6.
-#[test]
-fn corrected_filters_agree_with_jq() {
-    for (code, expected) in [
-        (r#"["a","b","c","d"] | del(.[0], .[1])"#, r#"["c","d"]"#),
-        (r#"["a","b","c","d"] | del(.[2, 3, 9])"#, r#"["a","b"]"#),
-        (r#"["a","b","c","d"] | del(.[-1], .[-2], .[3])"#, r#"["a","b"]"#),
-        (r#"["a","b","c","d"] | del(.[1:3], .[0])"#, r#"["d"]"#),
-        ("[1,5,2,7] | del(.[] | select(. > 2))", "[1,2]"),
-        ("[[1,2],[3,4]] | delpaths([[0,0],[1],[1,0]])", "[[2]]"),
-        (r#"{"b":1,"a":2,"c":3} | del(.b)"#, r#"{"a":2,"c":3}"#),
-        (r#"{"a":null,"b":{"c":1}} | del(.a.x, .z.x, .b.c)"#, r#"{"a":null,"b":{}}"#),
-        (r#"{"a":null} | del(.a)"#, "{}"),
-        (r#"{"a":1} | del(.)"#, "null"),
-        (r#"{"a":1} | try del(.a.b) catch "error""#, r#""error""#),
-        (r#"{"a":[{"x":1,"y":2}]} | del(..|.x?)"#, r#"{"a":[{"y":2}]}"#),
-        (r#"["a",null,1,true] | join(",")"#, r#""a,,1,true""#),
-        (r#"[] | join(",")"#, r#""""#),
-        (r#"["7", " 1.5 ", 2] | map(tonumber)"#, "[7,1.5,2]"),
-        (
-            r#"["", "1 234", "1x", "[1]", null] | map(try tonumber catch "error")"#,
-            r#"["error","error","error","error","error"]"#,
-        ),
-    ] {
-        let filter = JqFilter::parse(code).expect("the expression is valid");
-        assert_eq!(texts(filter.run_json(b"null")), Ok(vec![expected.to_owned()]), "{code}");
-    }
-}
-
-fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> {
+fn record(value: Option<&[u8]>) -> RecordView<'_> {
     RecordView {
         topic: "t",
         partition: 3,
         offset: 42,
         timestamp: 7,
         batch: BatchMetadata::default(),
-        key,
+        key: Some(b"k"),
         value,
-        headers: &[HeaderView { name: b"a", value: Some(b"b") }],
+        headers: HEADERS,
         offsets: LogOffsets::default(),
         index: 0,
     }
 }
 
-/// Expressions over the names `a` and `b`, of every kind of term.
-fn expression() -> impl Strategy<Value = String> {
-    const LEAVES: &[&str] = &[
-        ".",
-        ".a",
-        ".b",
-        ".a",
-        ".b",
-        ".a.b",
-        ".a?",
-        ".[\"b\"]",
-        ".[]",
-        ".[0]",
-        ".[.a]",
-        ".a[.b:]",
-        "1",
-        "\"a\"",
-        "null",
-        "true",
-        "empty",
-        "not",
-        "type",
-        "length",
-        "keys",
+fn filter(code: &str) -> JqFilter {
+    JqFilter::parse(code).unwrap_or_else(|error| panic!("{}", error.message))
+}
+
+/// Returns the results, separated by spaces.
+fn run(code: &str, value: &[u8]) -> Result<String, JqError> {
+    let results = filter(code).run(&record(Some(value)), Embed::Value)?;
+    let texts: Vec<_> =
+        results.iter().map(|result| String::from_utf8_lossy(result.json())).collect();
+    Ok(texts.join(" "))
+}
+
+fn edit(code: &str, value: Option<&[u8]>) -> Result<Vec<EditedRecord>, JqError> {
+    filter(code).edit(&record(value), Embed::Value)
+}
+
+fn unchanged() -> EditedRecord {
+    EditedRecord { key: Edit::Unchanged, value: Edit::Unchanged, headers: None, timestamp: None }
+}
+
+#[track_caller]
+fn assert_fails<T: fmt::Debug>(result: Result<T, JqError>, cause: &str) {
+    let error = result.expect_err(cause);
+    assert!(error.message.contains(cause), "expected {cause}: {error}");
+}
+
+/// Each line of the file is an expression and what `jq -nc` prints for it.
+#[test]
+fn results_are_those_of_jq() {
+    for line in include_str!("cases.txt").lines() {
+        let (code, expected) = line.split_once(" ⇒ ").expect("the line has a result");
+        let found = run(&format!("null | {code}"), b"").unwrap_or_else(|_| "error".to_owned());
+        assert_eq!(found, expected, "{code}");
+    }
+}
+
+#[test]
+fn integers_are_exact() {
+    let code = ".value | . + 1, . * 10, -., . % 7, . / 10, floor, . == . + 1, 9007199254740992 + 1";
+    assert_eq!(
+        run(code, b"12345678901234567890").as_deref(),
+        Ok("12345678901234567891 123456789012345678900 -12345678901234567890 1 \
+            1234567890123456789 12345678901234567890 false 9007199254740993")
+    );
+}
+
+#[test]
+fn ordering_a_string_against_a_number_is_an_error_that_try_does_not_hide() {
+    for code in ["select(.value.total > 10)", "try (10 <= .value.total)"] {
+        assert_fails(run(code, br#"{"total":"5"}"#), "tonumber");
+    }
+}
+
+#[test]
+fn the_input_is_the_envelope_whether_it_is_read_by_member_or_whole() {
+    let deep = |depth| "[".repeat(depth) + &"]".repeat(depth);
+    let sample = r#"{"a": [1.50, {"b": "é\n"}], "c": null}"#;
+    let mut values = vec![deep(512), deep(513), "null".into(), "\"x\"".into(), " 7 ".into()];
+    values.extend(
+        sample.char_indices().map(|(at, c)| [&sample[..at], &sample[at + c.len_utf8()..]].concat()),
+    );
+    for value in values {
+        let mut line = Vec::new();
+        jsonl::write(&mut line, &record(Some(value.as_bytes())), Embed::Value);
+        let expected = String::from_utf8_lossy(line.trim_ascii_end());
+        for code in [".", "with_entries(.)", ". + {value, key, headers}"] {
+            assert_eq!(run(code, value.as_bytes()).as_deref(), Ok(&*expected), "{code}");
+        }
+    }
+}
+
+#[test]
+fn a_field_of_invalid_json_is_an_error_even_if_the_text_could_not_match() {
+    for code in [r#"select(.value.a == "x")"#, r#"select(.value.a | contains("x"))"#] {
+        assert_fails(run(code, br#"{"a":"y","b":01}"#), "Cannot index string");
+    }
+}
+
+#[test]
+fn parsed_values_print_as_in_jq() {
+    let value = br#"{"a": 1, "b": "\u00fc\/\ud800", "\u0061": [1e2, 0.10], "c": {"d": 1, "d": 2}}"#;
+    assert_eq!(
+        run(".value | ., .a, .c.d, [.c[]]", value).as_deref(),
+        Ok("{\"a\":[1E+2,0.10],\"b\":\"ü/\u{fffd}\",\"c\":{\"d\":2}} [1E+2,0.10] 2 [2]")
+    );
+}
+
+#[test]
+fn a_header_is_read_by_name() {
+    assert_eq!(run("(.headers | from_entries).source", b"").as_deref(), Ok("\"web\""));
+}
+
+#[test]
+fn binary_data_is_unreadable_by_any_route() {
+    for code in [
+        "try .value",
+        "del(.value.email)",
+        r#"delpaths([["value", "email"]])"#,
+        r#"delpaths([["value"]])"#,
+        r#"getpath(["value", "email"])"#,
+        r#"setpath(["value"]; 1)"#,
+        r#"del(.["val" + "ue"].email)"#,
+        r#".[keys[-1]]"#,
+        r#"has("value")"#,
+        "del(.headers) | .value",
+        ". + {value: 1}",
+        "{} + .",
+        "del(..|.email?)",
+        "walk(.)",
+        "to_entries",
         "tojson",
+        "[.] | tostring",
+    ] {
+        let kind = run(code, b"\xff").map_err(|error| error.kind);
+        assert_eq!(kind, Err(JqErrorKind::Unreadable("value")), "{code}");
+    }
+    for code in [".", "del(.headers)", "select(.value_b64 and .value == null)"] {
+        assert!(run(code, b"\xff").is_ok_and(|json| json.contains("/w==")), "{code}");
+    }
+
+    let lenient = filter("del(.value.email)").lenient();
+    assert!(lenient.run(&record(Some(b"\xff")), Embed::Value).is_ok());
+    assert_fails(lenient.edit(&record(Some(b"\xff")), Embed::Value), "not UTF-8");
+}
+
+#[test]
+fn an_expression_says_what_must_be_decoded() {
+    for (code, reads, selects_by, uses) in [
+        (".value", true, true, true),
+        ("del(.. | .email?)", true, true, true),
+        (". as $record | .headers[] | $record.value", true, true, true),
+        ("select(.offset > 1)", false, false, true),
+        ("select(.value_b64 != null) | .offset", false, true, true),
+        (".value // .value_b64", false, true, true),
+        (".headers | map({(.name): .value})", false, false, false),
+    ] {
+        let filter = filter(code);
+        let found = (filter.reads("value"), filter.may_select_by("value"), filter.may_use("value"));
+        assert_eq!(found, (reads, selects_by, uses), "{code}");
+    }
+}
+
+#[test]
+fn a_selection_must_not_reshape() {
+    let record = record(Some(br#"{"id":1,"email":"a@b","user":{"id":2}}"#));
+    let selects =
+        |code| filter(code).selects_unchanged(&record, Embed::Value).map_err(|error| error.kind);
+    for code in [".", "select(.value.id == 1)", ".value.email", ".value.user", ".headers", "1"] {
+        assert_eq!(selects(code), Ok(true), "{code}");
+    }
+    for code in ["empty", ".value.none", ".value.id == 2"] {
+        assert_eq!(selects(code), Ok(false), "{code}");
+    }
+    for code in [
+        "pick(.value.id)",
+        "{key, value: {id: .value.id}}",
+        ".value + {a: 1}",
+        "[del(.value.email)]",
+        ".value.id = 2",
+        r#".value.email | sub("a"; "x")"#,
+    ] {
+        assert_eq!(selects(code), Err(JqErrorKind::Reshaped), "{code}");
+    }
+}
+
+#[test]
+fn an_edit_keeps_the_bytes_that_it_does_not_touch() {
+    let value = r#"{ "n": 1e2, "\u00fc": "\/", "a": [1.50, 2], "o": {"x" :1} }"#;
+    for (code, from, to) in [
+        (".value.a[1] += 1", "2]", "3]"),
+        (".value.a += [3]", "2]", "2, 3]"),
+        (".value.o.y = 2", ":1}", ":1,\"y\" :2}"),
+        ("del(.value.n)", r#""n": 1e2, "#, ""),
+        ("del(.value.o.x)", r#""x" :1"#, ""),
+    ] {
+        let expected =
+            EditedRecord { value: Edit::Json(value.replace(from, to).into()), ..unchanged() };
+        assert_eq!(edit(code, Some(value.as_bytes())), Ok(vec![expected]), "{code}");
+    }
+    for code in [".", ".value.n |= .", "del(.value.none)", "{key, value, headers}"] {
+        assert_eq!(edit(code, Some(value.as_bytes())), Ok(vec![unchanged()]), "{code}");
+    }
+}
+
+#[test]
+fn an_edit_changes_each_part_of_a_record() {
+    let code = r#"empty, (.key = "x"), (.value = null), (.timestamp += 1), del(.headers[0]),
+        (del(.key) | .key_b64 = "/w==")"#;
+    let expected = vec![
+        EditedRecord { key: Edit::Text("x".into()), ..unchanged() },
+        EditedRecord { value: Edit::Null, ..unchanged() },
+        EditedRecord { timestamp: Some(8), ..unchanged() },
+        EditedRecord { headers: Some(vec![(b"trace".into(), Some(vec![0xff]))]), ..unchanged() },
+        EditedRecord { key: Edit::Bytes(vec![0xff]), ..unchanged() },
+    ];
+    assert_eq!(edit(code, Some(b"1")), Ok(expected));
+
+    let expected = EditedRecord { key: Edit::Null, ..unchanged() };
+    assert_eq!(edit(".key = null", Some(b"\xff")), Ok(vec![expected]));
+    for (code, cause) in [
+        (".value", "not a record"),
+        ("{}", "neither key nor value"),
+        (".email = 1", "no member 'email'"),
+        (".partition = 0", "'partition' cannot be changed"),
+        (".timestamp = 1.5", "whole number"),
+        (".headers = {}", "not an array"),
+    ] {
+        assert_fails(edit(code, Some(b"1")), cause);
+    }
+}
+
+#[test]
+fn a_tombstone_stays_one_and_gets_the_other_edits() {
+    for code in [
+        ".value.cents = .value.total * 100",
+        ".value.items[].price |= . * 2",
+        "del(.value.items[].price)",
+        ".value = 1",
+        "{key, headers, value: {cents: (.value.total * 100)}}",
+    ] {
+        let expected = EditedRecord { key: Edit::Text("K".into()), ..unchanged() };
+        assert_eq!(
+            edit(&format!("{code} | .key |= ascii_upcase"), None),
+            Ok(vec![expected]),
+            "{code}"
+        );
+    }
+}
+
+#[test]
+fn the_error_of_an_edit_quotes_no_data() {
+    for code in [
+        ".value.s |= . + 1",
+        ".value.s |= tonumber",
+        ".value.s |= fromjson",
+        ".value.s |= fromdate",
+        ".value.s |= test(.)",
+        ".value.s > 1",
+        ".offset[.value.s]",
+        "error(.value.s)",
         "error",
-        "has(\"a\")",
-        "has(.b)",
-        "{a}",
-        "{\"\\(.a)\"}",
-        "..",
-        "del(.a)",
-        ".a = 1",
-        "@base64",
-    ];
-    const FORMS: &[&str] = &[
-        "X | Y",
-        "X | Y",
-        "X, Y",
-        "X // Y",
-        "X and Y",
-        "X or Y",
-        "X == Y",
-        "X + Y",
-        "-X",
-        "[X]",
-        "select(X)",
-        "select(X) | Y",
-        "select(X == Y)",
-        "if X then Y end",
-        "if X then Y else empty end",
-        "try X",
-        "try X catch Y",
-        "X as $x | Y, $x",
-        "X as $x | {$x}",
-        "X as {a: $x} | Y, $x",
-        "{(X): Y}",
-        "{k: X} | .k | Y",
-        "\"s\\(X)\"",
-        "@json \"\\(X)\"",
-        "X.a",
-        "X[Y]",
-        "reduce X as $x (Y; $x)",
-        "def not: keys; X",
-        "path(X)",
-        "first(X)",
-    ];
-    let term = select(LEAVES).prop_map(str::to_owned).prop_recursive(3, 8, 2, |inner| {
-        (select(FORMS), inner.clone(), inner).prop_map(|(form, x, y)| {
-            form.replace('X', &format!("({x})")).replace('Y', &format!("({y})"))
-        })
-    });
-    const ROOTS: &[&str] = &[
-        ".value | X",
-        ".value | X",
-        "select(.value | X)",
-        "select(.value | X)",
-        ".key | X",
-        "X",
-        "select(.key | X) | .value.a",
-        "[.offset, .headers, (.value | X)]",
-        ".value_b64, .key_b64",
-        "select(.value.a == 1)",
-        "select(.value.a.b == \"a\") | .value | X",
-        "select(.value.b? == 0 and (.value | X))",
-        "select(.key == \"a\" or (.value | X))",
-        "has(\"value\"), has(\"value_b64\")",
-    ];
-    (select(ROOTS), term).prop_map(|(root, term)| root.replace('X', &format!("({term})")))
-}
-
-/// Keys and values: mostly JSON with repeated and escaped names, and some that is invalid.
-fn payload() -> impl Strategy<Value = Option<Vec<u8>>> {
-    const SCALARS: &[&str] = &[
-        "null",
-        "false",
-        "true",
-        "0",
-        "1",
-        "1.0",
-        "1e999",
-        "12345678901234567890123",
-        "\"a\"",
-        "\"b\"",
-        "\"\"",
-        "\"é\\n\"",
-        "{}",
-        "[]",
-    ];
-    const ODD_SCALARS: &[&str] = &["\"\\ud83d\\ude00\"", "\"\\uD800\"", "\"\\udc00\"", "NaN", "01"];
-    const NAMES: &[&str] = &["a", "b", "a", "b", "c", "\\u0061", ""];
-    let scalar = prop_oneof![30 => select(SCALARS), 1 => select(ODD_SCALARS)];
-    let json = scalar.prop_map(str::to_owned).prop_recursive(3, 16, 4, |inner| {
-        let member = (select(NAMES), inner.clone())
-            .prop_map(|(name, value)| format!("\"{name}\" : {value}"));
-        let object = prop::collection::vec(member, 1..5)
-            .prop_map(|members| format!(" {{{} }}", members.join(", ")));
-        let array =
-            prop::collection::vec(inner, 1..3).prop_map(|items| format!("[{}]", items.join(",")));
-        prop_oneof![5 => object, 1 => array]
-    });
-    let valid = json.prop_map(String::into_bytes).boxed();
-    let damaged = (valid.clone(), any::<prop::sample::Index>(), select(&b",:}\"\\\xff\n"[..]))
-        .prop_map(|(mut bytes, index, byte)| {
-            bytes.insert(index.index(bytes.len() + 1), byte);
-            bytes
-        });
-    // The limit on nesting is 512.
-    let deep = (510..514_usize)
-        .prop_map(|depth| format!("{{\"a\":1,\"c\":{}{}}}", "[".repeat(depth), "]".repeat(depth)))
-        .prop_map(String::into_bytes);
-    prop::option::weighted(0.95, prop_oneof![70 => valid, 25 => damaged, 1 => deep])
-}
-
-fn texts(results: Result<Vec<JqResult>, String>) -> Result<Vec<String>, String> {
-    Ok(results?.iter().map(|result| String::from_utf8_lossy(result.json()).into_owned()).collect())
-}
-
-/// Runs the expression on the partial and on the whole input of each record.
-fn check_agreement(code: &str, records: &[[Option<Vec<u8>>; 2]], embed: Embed) {
-    let filter = JqFilter::parse(code).expect("the expression is valid");
-    for [key, value] in records {
-        let record = record(key.as_deref(), value.as_deref());
-        let mut envelope = Vec::new();
-        jsonl::write(&mut envelope, &record, embed);
-        let context = format!("{code} on {}", String::from_utf8_lossy(&envelope));
-
-        let whole = input::of_record(&record, embed, &Demand::Whole);
-        let expected = whole.and_then(|input| filter.evaluate(input));
-        assert_eq!(texts(filter.run_record(&record, embed)), texts(expected), "{context}");
-
-        let whole = input::of_json(&envelope, &Demand::Whole);
-        let expected = whole.and_then(|input| filter.evaluate(input));
-        assert_eq!(texts(filter.run_json(&envelope)), texts(expected), "{context}");
+        "try (.value.s + 1) catch error",
+        "(.value.s | tostring | [.]) = 1",
+        ".[.value.s] = 1",
+    ] {
+        let error = edit(code, Some(br#"{"s":"secret("}"#)).expect_err(code);
+        assert!(!error.message.contains("secret"), "{code}: {error}");
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 400,
-        rng_seed: RngSeed::Fixed(1),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
+/// The digest is that of test case 2 in RFC 4231.
+#[test]
+fn hmac_gives_stable_pseudonyms() {
+    assert_eq!(
+        run(r#".value | hmac("Jefe")"#, b"what do ya want for nothing?").as_deref(),
+        Ok("\"5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843\"")
+    );
+    let code = r#"(7 | hmac("k")) == ("7" | hmac("k")), (null | hmac("k"))"#;
+    assert_eq!(run(code, b"").as_deref(), Ok("true null"));
+    assert_fails(run("try hmac(.value)", b""), "the key of hmac");
+}
 
-    #[test]
-    fn partial_and_whole_inputs_give_the_same_results_and_errors(
-        code in expression(),
-        records in prop::collection::vec([payload(), payload()], 12),
-        embed in select(&[Embed::Value, Embed::Value, Embed::Both, Embed::Key, Embed::Nothing][..]),
-    ) {
-        // Unoptimised, jaq's parser needs much stack for the deepest values.
-        std::thread::scope(|scope| {
-            let thread = std::thread::Builder::new().stack_size(64 << 20);
-            thread.spawn_scoped(scope, || check_agreement(&code, &records, embed)).expect("starts");
-        });
+#[test]
+fn values_have_types_and_exact_numbers() {
+    let input =
+        JqInput::new(&record(Some(br#"[1.50, 1e2, 7, "\n", null, true, [ 1 ]]"#)), Embed::Value);
+    let mut expected = vec![
+        JqValue::Number("1.50"),
+        JqValue::Number("1e2"),
+        JqValue::Number("7"),
+        JqValue::Text("\n"),
+        JqValue::Null,
+        JqValue::Bool(true),
+        JqValue::Json("[1]"),
+    ];
+    let outcome =
+        filter(".value[]").values(&input, &mut |value| assert_eq!(value, expected.remove(0)));
+    assert_eq!((outcome, expected.len()), (Ok(()), 0));
+}
+
+#[test]
+fn mistakes_that_need_no_record_are_found_at_the_start() {
+    for (code, cause) in [
+        (r#"test("(")"#.to_owned(), "invalid pattern"),
+        (r#""[" as $p | gsub("a" + $p; "")"#.to_owned(), "invalid pattern"),
+        (r#"test("a"; "q")"#.to_owned(), "flags"),
+        ("hmac(env.KLOG_TEST_UNSET)".to_owned(), "the key of hmac"),
+        (r#"hmac("")"#.to_owned(), "the key of hmac"),
+        ("1 + 2 as $x | $x".to_owned(), "parentheses"),
+        ("[".repeat(100_000), "nested too deeply"),
+        ("try ".repeat(1000) + "1", "nested too deeply"),
+        (". | ".repeat(100_000) + ".", "tokens"),
+    ] {
+        let error = JqFilter::parse(&code).expect_err(cause);
+        assert!(error.message.contains(cause), "{}", error.message);
     }
+}
+
+#[test]
+fn nothing_overflows_the_stack() {
+    let deep = "[".repeat(100_000) + &"]".repeat(100_000);
+    for (code, cause) in [
+        (".value | fromjson", "nested deeper"),
+        ("reduce range(1e5) as $i (0; [.])", "nested deeper"),
+        ("reduce range(1e5) as $i (0; {a: .})", "nested deeper"),
+        ("null | setpath([range(1e5) | 0]; 1)", "nested deeper"),
+        ("def f: 1 + f; f", "recurses too deeply"),
+        ("def f(g): f(g | g); f(.)", "recurses too deeply"),
+        (r#""x" * 1e12"#, "256 MiB"),
+        ("[] | .[1e12] = 1", "256 MiB"),
+    ] {
+        assert_fails(run(code, deep.as_bytes()), cause);
+    }
+    // The deepest value, walked at the deepest point of a recursion.
+    let code = "reduce range(599) as $i (0; {a: .}) as $v
+        | def f: [$v == $v, ($v | tojson, . * ., contains($v), setpath([range(599) | \"a\"]; 1))] + [[[[[[[[f]]]]]]]]; f";
+    assert!(run(code, b"").is_err());
+    assert_eq!(run("0 | until(. == 1e5; . + 1)", b"").as_deref(), Ok("100000"));
 }

@@ -33,7 +33,7 @@ impl Expression {
             name,
             lenient: (on_error == OnError::Raw).then(|| Arc::new(filter.lenient())),
             needs: needs_of(&filter, JqFilter::may_use),
-            condition_needs: needs_of(&filter, JqFilter::may_test),
+            condition_needs: needs_of(&filter, JqFilter::may_select_by),
             filter: Arc::new(filter),
         })
     }

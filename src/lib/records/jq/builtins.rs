@@ -1,0 +1,264 @@
+//! The filters that map the input and the values of their arguments to one output.
+
+use std::cmp::Ordering;
+use std::io::Write;
+
+use hmac::{Hmac, KeyInit as _, Mac as _};
+use jaq_core::ops::Math;
+use sha2::Sha256;
+
+use super::exception::{Exception, Outcome};
+use super::number::Number;
+use super::operators::{self, calculate, compare, compare_totally, equals};
+use super::value::{Items, Members, Value};
+use super::{dates, paths, strings, write};
+
+pub(super) type Builtin = for<'a> fn(Value<'a>, &[Value<'a>]) -> Outcome<'a>;
+
+pub(super) const HMAC_WITHOUT_KEY: &str =
+    "the key of hmac is missing, empty or not a string; for hmac(env.NAME), export NAME";
+
+/// A name that starts with `_` is for the prelude.
+pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
+    Some(match (name, arity) {
+        ("error", 0) => |input, _| Err(Exception::Raised(Box::new(input))),
+        ("not", 0) => |input, _| Ok(Value::Bool(!input.is_true())),
+        ("type", 0) => |input, _| Ok(input.type_name().into()),
+        ("length", 0) => |input, _| length(&input),
+        ("keys", 0) => |input, _| sorted(&keys(&input)?, None),
+        ("keys_unsorted", 0) => |input, _| keys(&input),
+        ("has", 1) => |input, arguments| has(&input, &arguments[0]).map(Value::Bool),
+        ("contains", 1) => {
+            |input, arguments| operators::contains(&input, &arguments[0]).map(Value::Bool)
+        }
+        ("setpath", 2) => |input, arguments| {
+            paths::set(input, &paths::keys_of(&arguments[0])?, arguments[1].clone())
+        },
+        ("delpaths", 1) => |input, arguments| delete_paths(input, &arguments[0]),
+        ("to_entries", 0) => |input, _| to_entries(&input),
+        ("from_entries", 0) => |input, _| from_entries(&input),
+        ("add", 0) => |input, _| {
+            input
+                .children()?
+                .iter()
+                .try_fold(Value::Null, |sum, item| calculate(sum, Math::Add, item))
+        },
+        ("_flatten", 1) => |input, arguments| {
+            let mut items = Items::default();
+            flatten(&input, number(&arguments[0])?, &mut items)?;
+            Ok(items.into())
+        },
+        ("sort", 0) => |input, _| sorted(&input, None),
+        ("_sort", 1) => |input, arguments| sorted(&input, Some(&arguments[0])),
+        ("_group", 1) => |input, arguments| {
+            let pairs = sorted_pairs(&input, Some(&arguments[0]))?;
+            let groups = pairs.chunk_by(|a, b| equals(&a.0, &b.0));
+            Ok(groups
+                .map(|group| group.iter().map(|pair| pair.1.clone()).collect::<Value<'_>>())
+                .collect())
+        },
+        ("min", 0) => |input, _| extreme(&input, &input, Ordering::is_lt),
+        ("max", 0) => |input, _| extreme(&input, &input, Ordering::is_ge),
+        ("_min", 1) => |input, arguments| extreme(&input, &arguments[0], Ordering::is_lt),
+        ("_max", 1) => |input, arguments| extreme(&input, &arguments[0], Ordering::is_ge),
+        ("hmac", 1) => |input, arguments| hmac(&input, &arguments[0]),
+        ("debug", 0) => |input, _| {
+            let line = format!("[\"DEBUG:\",{}]\n", write::to_json(&input)?);
+            let _ = std::io::stderr().write_all(line.as_bytes());
+            Ok(input)
+        },
+        _ => {
+            let builtin = strings::named(name, arity).or_else(|| dates::named(name, arity));
+            return builtin.or_else(|| mathematical(name, arity));
+        }
+    })
+}
+
+fn mathematical(name: &str, arity: usize) -> Option<Builtin> {
+    macro_rules! functions {
+        ($($name:literal => $function:expr),*; $($name2:literal => $function2:expr),*) => {
+            match (name, arity) {
+                $(($name, 0) => return Some(|input, _| Ok(f64::into($function(number(&input)?)))),)*
+                $(($name2, 2) => return Some(|_, arguments| {
+                    Ok(f64::into($function2(number(&arguments[0])?, number(&arguments[1])?)))
+                }),)*
+                _ => {}
+            }
+        };
+    }
+    functions!(
+        "sqrt" => f64::sqrt, "cbrt" => f64::cbrt, "exp" => f64::exp, "exp2" => f64::exp2,
+        "exp10" => |x| 10_f64.powf(x), "expm1" => f64::exp_m1, "log" => f64::ln,
+        "log2" => f64::log2, "log10" => f64::log10, "log1p" => f64::ln_1p, "sin" => f64::sin,
+        "cos" => f64::cos, "tan" => f64::tan, "asin" => f64::asin, "acos" => f64::acos,
+        "atan" => f64::atan, "sinh" => f64::sinh, "cosh" => f64::cosh, "tanh" => f64::tanh;
+        "pow" => f64::powf, "atan2" => f64::atan2, "hypot" => f64::hypot, "fmin" => f64::min,
+        "fmax" => f64::max, "fmod" => |a, b| a % b, "copysign" => f64::copysign
+    );
+    Some(match (name, arity) {
+        ("-", 0) => |input, _| negated(&input),
+        ("abs", 0) => |input, _| match compare(&input, &Value::count(0)) {
+            Ordering::Less => negated(&input),
+            Ordering::Equal | Ordering::Greater => Ok(input),
+        },
+        ("fabs", 0) => |input, _| number(&input).and_then(|_| length(&input)),
+        ("floor", 0) => |input, _| rounded(input, f64::floor),
+        ("ceil", 0) => |input, _| rounded(input, f64::ceil),
+        ("round", 0) => |input, _| rounded(input, f64::round),
+        ("trunc", 0) => |input, _| rounded(input, f64::trunc),
+        ("rint" | "nearbyint", 0) => |input, _| rounded(input, f64::round_ties_even),
+        ("nan", 0) => |_, _| Ok(f64::NAN.into()),
+        ("infinite", 0) => |_, _| Ok(f64::INFINITY.into()),
+        ("isnan", 0) => |input, _| Ok(Value::Bool(input.as_f64().is_some_and(f64::is_nan))),
+        ("isinfinite", 0) => {
+            |input, _| Ok(Value::Bool(input.as_f64().is_some_and(f64::is_infinite)))
+        }
+        ("isnormal", 0) => |input, _| Ok(Value::Bool(input.as_f64().is_some_and(f64::is_normal))),
+        _ => return None,
+    })
+}
+
+fn number<'a>(value: &Value<'a>) -> Outcome<'a, f64> {
+    value.as_f64().ok_or_else(|| Exception::error("%v number required", &[value]))
+}
+
+fn negated<'a>(value: &Value<'a>) -> Outcome<'a> {
+    match value {
+        Value::Number(number) => Ok(Value::Number(number.negated())),
+        _ => Err(Exception::error("%v cannot be negated", &[value])),
+    }
+}
+
+fn rounded<'a>(value: Value<'a>, round: fn(f64) -> f64) -> Outcome<'a> {
+    match &value {
+        Value::Number(number) if number.is_exact_integer() => Ok(value),
+        _ => Ok(round(number(&value)?).into()),
+    }
+}
+
+fn length<'a>(value: &Value<'a>) -> Outcome<'a> {
+    Ok(match value {
+        Value::Null => Value::count(0),
+        Value::Bool(_) => return Err(Exception::error("%v has no length", &[value])),
+        Value::Number(number) if !number.is_exact_integer() => number.to_f64().abs().into(),
+        Value::Number(number) if number.compare(&Number::Integer(0)).is_lt() => negated(value)?,
+        Value::Number(_) => value.clone(),
+        Value::String(text) => Value::count(text.chars().count()),
+        Value::Array(array) => Value::count(array.len()),
+        Value::Object(object) => Value::count(object.members().len()),
+    })
+}
+
+fn keys<'a>(value: &Value<'a>) -> Outcome<'a> {
+    match value {
+        Value::Array(array) => Ok((0..array.len()).map(Value::count).collect()),
+        Value::Object(object) => {
+            Ok(object.members().iter().map(|(name, _)| Value::String(name.clone())).collect())
+        }
+        _ => Err(Exception::error("%v has no keys", &[value])),
+    }
+}
+
+fn has<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a, bool> {
+    match (value, key) {
+        (Value::Null, _) => Ok(false),
+        (Value::Object(object), Value::String(name)) => Ok(object.get(name)?.is_some()),
+        (Value::Array(array), Value::Number(index)) => {
+            Ok((0.0..array.len() as f64).contains(&index.to_f64().trunc()))
+        }
+        _ => Err(Exception::error("Cannot check whether %t has a %t key", &[value, key])),
+    }
+}
+
+fn delete_paths<'a>(value: Value<'a>, list: &Value<'a>) -> Outcome<'a> {
+    let Value::Array(list) = list else {
+        return Err(Exception::error("Paths must be specified as an array", &[]));
+    };
+    paths::delete(value, list.items().iter().map(paths::keys_of).collect::<Outcome<'a, _>>()?)
+}
+
+fn to_entries<'a>(value: &Value<'a>) -> Outcome<'a> {
+    if !value.is_container() {
+        return keys(value);
+    }
+    let mut entries = Items::default();
+    value.for_each_child(&mut |key, child| {
+        entries.push(Value::object([("key", key), ("value", child)]));
+        Ok(())
+    })?;
+    Ok(entries.into())
+}
+
+fn from_entries<'a>(entries: &Value<'a>) -> Outcome<'a> {
+    let mut members = Members::default();
+    entries.for_each_child(&mut |_, entry| {
+        let mut name = Value::Null;
+        for candidate in ["key", "Key", "name", "Name"] {
+            if !name.is_true() {
+                name = paths::index(&entry, &candidate.into())?;
+            }
+        }
+        let has_value = has(&entry, &"value".into())?;
+        let value = paths::index(&entry, &if has_value { "value" } else { "Value" }.into())?;
+        members.insert(name.as_name()?, value)?;
+        Ok(())
+    })?;
+    Ok(members.into())
+}
+
+fn flatten<'a>(value: &Value<'a>, depth: f64, items: &mut Items<'a>) -> Outcome<'a, ()> {
+    value.for_each_child(&mut |_, child| {
+        if matches!(child, Value::Array(_)) && depth != 0.0 {
+            return flatten(&child, depth - 1.0, items);
+        }
+        items.push(child);
+        items.check_len()
+    })
+}
+
+fn sorted<'a>(array: &Value<'a>, keys: Option<&Value<'a>>) -> Outcome<'a> {
+    Ok(sorted_pairs(array, keys)?.into_iter().map(|(_, item)| item).collect())
+}
+
+/// Returns the keys and the items in the order of the keys, which are the items by default.
+fn sorted_pairs<'a>(
+    array: &Value<'a>,
+    keys: Option<&Value<'a>>,
+) -> Outcome<'a, Vec<(Value<'a>, Value<'a>)>> {
+    if !matches!(array, Value::Array(_)) {
+        return Err(Exception::error("%v cannot be sorted, as it is not an array", &[array]));
+    }
+    let keys = keys.unwrap_or(array).children()?;
+    let mut pairs: Vec<_> = keys.into_iter().zip(array.children()?).collect();
+    pairs.sort_by(|a, b| compare_totally(&a.0, &b.0));
+    Ok(pairs)
+}
+
+fn extreme<'a>(
+    array: &Value<'a>,
+    keys: &Value<'a>,
+    is_better: fn(Ordering) -> bool,
+) -> Outcome<'a> {
+    if !matches!(array, Value::Array(_)) {
+        return Err(Exception::error("%v and %v cannot be iterated over", &[array, keys]));
+    }
+    let pairs = keys.children()?.into_iter().zip(array.children()?);
+    let best =
+        pairs.reduce(|best, next| if is_better(compare(&next.0, &best.0)) { next } else { best });
+    Ok(best.map(|(_, item)| item).unwrap_or_default())
+}
+
+/// Returns HMAC-SHA-256 of the text of the value in hex, so that `7` and `"7"` still join. Null
+/// stays null, because a pseudonym for it would join all records that lack the field.
+fn hmac<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
+    let key = key.as_str().filter(|key| !key.is_empty());
+    let key = key.ok_or_else(|| Exception::fatal(HMAC_WITHOUT_KEY, &[]))?;
+    if value.is_null() {
+        return Ok(Value::Null);
+    }
+    let text = write::to_text(value)?;
+    let mut mac =
+        Hmac::<Sha256>::new_from_slice(key.as_bytes()).expect("HMAC takes keys of any length");
+    mac.update(text.as_bytes());
+    Ok(hex::encode(mac.finalize().into_bytes()).into())
+}

@@ -1,0 +1,533 @@
+//! The values of an expression. They borrow from the record, and are copied when they change.
+
+use std::borrow::Borrow;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+use std::rc::Rc;
+
+use indexmap::IndexMap;
+
+use super::document::Node;
+use super::exception::{Exception, Outcome};
+use super::number::Number;
+
+/// Bounds the recursion of everything that walks a value. A record nests at most 512 levels.
+pub(super) const DEPTH_MAX: usize = 600;
+/// The maximum size of a string, and of the results for one record.
+pub(super) const BYTES_MAX: usize = 256 << 20;
+/// The maximum length of an array, and number of results for one record.
+pub(super) const ITEMS_MAX: usize = 1 << 23;
+
+#[derive(Clone, Default)]
+pub(super) enum Value<'a> {
+    #[default]
+    Null,
+    Bool(bool),
+    Number(Number<'a>),
+    String(Text<'a>),
+    Array(Array<'a>),
+    Object(Object<'a>),
+}
+
+#[derive(Clone)]
+pub(super) enum Text<'a> {
+    Borrowed(&'a str),
+    /// With the JSON string that it was decoded from, if any.
+    Shared(Rc<(String, Option<&'a str>)>),
+}
+
+#[derive(Clone)]
+pub(super) enum Array<'a> {
+    Parsed(Node<'a>),
+    Built(Rc<Items<'a>>),
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Items<'a> {
+    values: Vec<Value<'a>>,
+    /// At least the depth of each value.
+    depth: usize,
+    /// The array that this one is an edited copy of.
+    pub source: Option<Node<'a>>,
+}
+
+#[derive(Clone)]
+pub(super) enum Object<'a> {
+    Parsed(Node<'a>),
+    Lazy(&'a dyn LazyObject, Guard),
+    Built(Rc<Members<'a>>),
+}
+
+/// A record or a header, as an object.
+pub(super) trait LazyObject {
+    /// Returns each name that the object can have, in order.
+    fn names(&self) -> &'static [&'static str];
+    fn member(&self, name: &str) -> Option<Value<'_>>;
+}
+
+/// Whether an object is a record, and which of its members must not be binary when they are used.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Guard {
+    pub is_record: bool,
+    pub key: bool,
+    pub value: bool,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Members<'a> {
+    map: IndexMap<Text<'a>, Value<'a>, foldhash::fast::RandomState>,
+    /// At least the depth of each value.
+    depth: usize,
+    /// Guards only the members that are binary.
+    guard: Guard,
+    /// The object that this one is an edited copy of.
+    pub source: Option<Node<'a>>,
+}
+
+impl<'a> Value<'a> {
+    pub fn type_name(&self) -> &'static str {
+        match self {
+            Value::Null => "null",
+            Value::Bool(_) => "boolean",
+            Value::Number(_) => "number",
+            Value::String(_) => "string",
+            Value::Array(_) => "array",
+            Value::Object(_) => "object",
+        }
+    }
+
+    pub fn is_true(&self) -> bool {
+        !matches!(self, Value::Null | Value::Bool(false))
+    }
+
+    pub fn is_null(&self) -> bool {
+        matches!(self, Value::Null)
+    }
+
+    pub fn is_container(&self) -> bool {
+        matches!(self, Value::Array(_) | Value::Object(_))
+    }
+
+    pub fn is_record(&self) -> bool {
+        match self {
+            Value::Object(Object::Lazy(_, guard)) => guard.is_record,
+            Value::Object(Object::Built(members)) => members.guard.is_record,
+            _ => false,
+        }
+    }
+
+    pub fn as_str(&self) -> Option<&str> {
+        if let Value::String(text) = self { Some(text) } else { None }
+    }
+
+    /// Returns the value as the name of an object's member.
+    pub fn as_name(&self) -> Outcome<'a, Text<'a>> {
+        match self {
+            Value::String(name) => Ok(name.clone()),
+            _ => Err(Exception::error("Cannot use %v as object key", &[self])),
+        }
+    }
+
+    /// Returns whether both are the same array or object, not only equal ones.
+    pub fn is(&self, other: &Value<'a>) -> bool {
+        match (self, other) {
+            (Value::Array(Array::Parsed(a)), Value::Array(Array::Parsed(b)))
+            | (Value::Object(Object::Parsed(a)), Value::Object(Object::Parsed(b))) => a.is(*b),
+            (Value::Array(Array::Built(a)), Value::Array(Array::Built(b))) => Rc::ptr_eq(a, b),
+            (Value::Object(Object::Built(a)), Value::Object(Object::Built(b))) => Rc::ptr_eq(a, b),
+            (Value::Object(Object::Lazy(a, _)), Value::Object(Object::Lazy(b, _))) => {
+                std::ptr::addr_eq(*a, *b)
+            }
+            _ => false,
+        }
+    }
+
+    pub fn as_f64(&self) -> Option<f64> {
+        if let Value::Number(number) = self { Some(number.to_f64()) } else { None }
+    }
+
+    pub fn count(count: usize) -> Value<'a> {
+        Value::from(count as i64)
+    }
+
+    pub fn object<const N: usize>(members: [(&'a str, Value<'a>); N]) -> Value<'a> {
+        members.into_iter().map(|(name, value)| (Text::Borrowed(name), value)).collect()
+    }
+
+    /// Calls `each` with the index or name and the value of each child.
+    pub fn for_each_child(
+        &self,
+        each: &mut dyn FnMut(Value<'a>, Value<'a>) -> Outcome<'a, ()>,
+    ) -> Outcome<'a, ()> {
+        match self {
+            Value::Array(Array::Parsed(node)) => {
+                let mut children = node.children().enumerate();
+                children.try_for_each(|(index, child)| each(Value::count(index), child.value()))
+            }
+            Value::Array(Array::Built(items)) => {
+                let mut children = items.iter().enumerate();
+                children.try_for_each(|(index, child)| each(Value::count(index), child.clone()))
+            }
+            Value::Object(Object::Parsed(node)) if node.has_distinct_names() => node
+                .children()
+                .try_for_each(|child| each(Value::String(child.name()), child.value())),
+            Value::Object(object) => {
+                let members = object.members();
+                members.require_readable()?;
+                let mut children = members.iter();
+                children
+                    .try_for_each(|(name, child)| each(Value::String(name.clone()), child.clone()))
+            }
+            _ => Err(Exception::error("Cannot iterate over %v", &[self])),
+        }
+    }
+
+    /// Returns the outputs of `.[]`.
+    pub fn children(&self) -> Outcome<'a, Vec<Value<'a>>> {
+        let mut children = Vec::new();
+        self.for_each_child(&mut |_, child| {
+            children.push(child);
+            Ok(())
+        })?;
+        Ok(children)
+    }
+
+    /// Fails if a value that was just built is too large or too deep.
+    pub fn within_limits(self) -> Outcome<'a> {
+        match &self {
+            Value::String(text) if text.len() > BYTES_MAX => Err(too_large()),
+            Value::Array(Array::Built(items)) if items.len() > ITEMS_MAX => Err(too_large()),
+            _ if self.depth() > DEPTH_MAX => Err(too_deep()),
+            _ => Ok(self),
+        }
+    }
+
+    fn depth(&self) -> usize {
+        match self {
+            Value::Array(Array::Parsed(node)) | Value::Object(Object::Parsed(node)) => node.depth(),
+            Value::Array(Array::Built(items)) => items.depth + 1,
+            Value::Object(Object::Built(members)) => members.depth + 1,
+            // The true depth would take parsing. It adds to the limit at most once.
+            Value::Object(Object::Lazy(..)) => 1,
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+        }
+    }
+}
+
+pub(super) fn too_large<'a>() -> Exception<'a> {
+    Exception::fatal("a value or the results exceed 256 MiB or 8,388,608 items", &[])
+}
+
+pub(super) fn too_deep<'a>() -> Exception<'a> {
+    Exception::fatal("a value is nested deeper than 600 levels", &[])
+}
+
+impl<'a> Text<'a> {
+    pub fn decoded(text: String, json: &'a str) -> Text<'a> {
+        Text::Shared(Rc::new((text, Some(json))))
+    }
+
+    /// Returns the JSON string that the text was decoded from, if that has escapes.
+    pub fn source(&self) -> Option<&'a str> {
+        match self {
+            Text::Borrowed(_) => None,
+            Text::Shared(shared) => shared.1,
+        }
+    }
+
+    /// Returns a part of the text, without a copy if it is borrowed.
+    pub fn slice(&self, range: std::ops::Range<usize>) -> Text<'a> {
+        match self {
+            Text::Borrowed(text) => Text::Borrowed(&text[range]),
+            Text::Shared(shared) => shared.0[range].to_owned().into(),
+        }
+    }
+
+    pub fn append(mut self, suffix: &str) -> Text<'a> {
+        if let Text::Shared(shared) = &mut self
+            && let Some((text, source)) = Rc::get_mut(shared)
+        {
+            text.push_str(suffix);
+            *source = None;
+            return self;
+        }
+        [&self, suffix].concat().into()
+    }
+}
+
+impl<'a> Array<'a> {
+    pub fn len(&self) -> usize {
+        match self {
+            Array::Parsed(node) => node.children().count(),
+            Array::Built(items) => items.len(),
+        }
+    }
+
+    pub fn get(&self, index: usize) -> Option<Value<'a>> {
+        match self {
+            Array::Parsed(node) => node.children().nth(index).map(Node::value),
+            Array::Built(items) => items.get(index).cloned(),
+        }
+    }
+
+    pub fn items(&self) -> Rc<Items<'a>> {
+        match self {
+            Array::Parsed(node) => {
+                let values = node.children().map(Node::value).collect();
+                Rc::new(Items { values, depth: node.depth(), source: Some(*node) })
+            }
+            Array::Built(items) => Rc::clone(items),
+        }
+    }
+
+    /// Returns the items for a change. They are copied only if they are shared.
+    pub fn into_items(self) -> Items<'a> {
+        let items = self.items();
+        drop(self);
+        Rc::unwrap_or_clone(items)
+    }
+}
+
+impl<'a> Items<'a> {
+    pub fn push(&mut self, value: Value<'a>) {
+        self.depth = self.depth.max(value.depth());
+        self.values.push(value);
+    }
+
+    pub fn check_len(&self) -> Outcome<'a, ()> {
+        if self.len() > ITEMS_MAX { Err(too_large()) } else { Ok(()) }
+    }
+
+    /// Returns the old value. An array that is too short is padded with null.
+    pub fn replace(&mut self, index: usize, value: Value<'a>) -> Value<'a> {
+        if index >= self.values.len() {
+            self.values.resize(index + 1, Value::Null);
+        }
+        self.depth = self.depth.max(value.depth());
+        std::mem::replace(&mut self.values[index], value)
+    }
+
+    /// Removes each item whose flag is set.
+    pub fn remove(&mut self, flags: &[bool]) {
+        let mut flags = flags.iter();
+        self.values.retain(|_| flags.next() != Some(&true));
+    }
+}
+
+impl<'a> Object<'a> {
+    pub fn get(&self, name: &str) -> Outcome<'a, Option<Value<'a>>> {
+        match self {
+            Object::Parsed(node) => Ok(node.member(name).map(Node::value)),
+            Object::Lazy(object, guard) => {
+                let member = object.member(name);
+                // A member is binary if it is absent under its plain name.
+                match guard.protected(name) {
+                    Some(plain) if member.is_none() == (plain == name) => {
+                        Err(Exception::Unreadable(plain))
+                    }
+                    _ => Ok(member),
+                }
+            }
+            Object::Built(members) => {
+                members.require_readable_member(name)?;
+                Ok(members.map.get(name).cloned())
+            }
+        }
+    }
+
+    /// Code that gives their values to the expression calls [`Members::require_readable`] first.
+    pub fn members(&self) -> Rc<Members<'a>> {
+        match self {
+            Object::Parsed(node) => {
+                let mut members = Members::with_capacity(node.children().count());
+                members.map.extend(node.children().map(|child| (child.name(), child.value())));
+                Rc::new(Members { depth: node.depth(), source: Some(*node), ..members })
+            }
+            Object::Lazy(object, guard) => {
+                let mut members = Members::with_capacity(object.names().len());
+                for name in object.names() {
+                    if let Some(value) = object.member(name) {
+                        members.put(Text::Borrowed(name), value);
+                    }
+                }
+                members.guard = Guard {
+                    is_record: guard.is_record,
+                    key: guard.key && !members.map.contains_key("key"),
+                    value: guard.value && !members.map.contains_key("value"),
+                };
+                Rc::new(members)
+            }
+            Object::Built(members) => Rc::clone(members),
+        }
+    }
+
+    /// Returns the members for a change. They are copied only if they are shared.
+    pub fn into_members(self) -> Members<'a> {
+        let members = self.members();
+        drop(self);
+        Rc::unwrap_or_clone(members)
+    }
+}
+
+impl Guard {
+    /// Returns `key` or `value` if `name` is a form of that member, and it is guarded.
+    fn protected(self, name: &str) -> Option<&'static str> {
+        match name {
+            "key" | "key_b64" if self.key => Some("key"),
+            "value" | "value_b64" if self.value => Some("value"),
+            _ => None,
+        }
+    }
+}
+
+impl<'a> Members<'a> {
+    fn with_capacity(capacity: usize) -> Members<'a> {
+        let map = IndexMap::with_capacity_and_hasher(capacity, Default::default());
+        Members { map, ..Members::default() }
+    }
+
+    pub fn len(&self) -> usize {
+        self.map.len()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&Text<'a>, &Value<'a>)> {
+        self.map.iter()
+    }
+
+    pub fn sorted(&self) -> Vec<(&Text<'a>, &Value<'a>)> {
+        let mut members: Vec<_> = self.iter().collect();
+        members.sort_unstable_by(|a, b| str::cmp(a.0, b.0));
+        members
+    }
+
+    /// Returns the old value. An existing member keeps its position.
+    pub fn insert(&mut self, name: Text<'a>, value: Value<'a>) -> Outcome<'a, Option<Value<'a>>> {
+        self.require_readable_member(&name)?;
+        Ok(self.put(name, value))
+    }
+
+    pub fn remove(&mut self, name: &str) -> Outcome<'a, ()> {
+        self.require_readable_member(name)?;
+        self.map.shift_remove(name);
+        Ok(())
+    }
+
+    pub fn require_readable(&self) -> Outcome<'a, ()> {
+        self.require_readable_member("value")?;
+        self.require_readable_member("key")
+    }
+
+    fn require_readable_member(&self, name: &str) -> Outcome<'a, ()> {
+        self.guard.protected(name).map_or(Ok(()), |member| Err(Exception::Unreadable(member)))
+    }
+
+    fn put(&mut self, name: Text<'a>, value: Value<'a>) -> Option<Value<'a>> {
+        self.depth = self.depth.max(value.depth());
+        self.map.insert(name, value)
+    }
+}
+
+impl Deref for Text<'_> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        match self {
+            Text::Borrowed(text) => text,
+            Text::Shared(shared) => &shared.0,
+        }
+    }
+}
+
+impl Borrow<str> for Text<'_> {
+    fn borrow(&self) -> &str {
+        self
+    }
+}
+
+impl PartialEq for Text<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Text<'_> {}
+
+impl Hash for Text<'_> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
+    }
+}
+
+impl<'a> Deref for Items<'a> {
+    type Target = [Value<'a>];
+
+    fn deref(&self) -> &[Value<'a>] {
+        &self.values
+    }
+}
+
+impl From<String> for Text<'_> {
+    fn from(text: String) -> Self {
+        Text::Shared(Rc::new((text, None)))
+    }
+}
+
+impl From<String> for Value<'_> {
+    fn from(text: String) -> Self {
+        Value::String(text.into())
+    }
+}
+
+impl<'a> From<&'a str> for Value<'a> {
+    fn from(text: &'a str) -> Self {
+        Value::String(Text::Borrowed(text))
+    }
+}
+
+impl From<i64> for Value<'_> {
+    fn from(number: i64) -> Self {
+        Value::Number(Number::Integer(number))
+    }
+}
+
+impl From<f64> for Value<'_> {
+    fn from(number: f64) -> Self {
+        Value::Number(Number::of_f64(number))
+    }
+}
+
+impl<'a> From<Items<'a>> for Value<'a> {
+    fn from(items: Items<'a>) -> Self {
+        Value::Array(Array::Built(Rc::new(items)))
+    }
+}
+
+impl<'a> From<Members<'a>> for Value<'a> {
+    fn from(members: Members<'a>) -> Self {
+        Value::Object(Object::Built(Rc::new(members)))
+    }
+}
+
+impl<'a> From<Vec<Value<'a>>> for Value<'a> {
+    fn from(values: Vec<Value<'a>>) -> Self {
+        let depth = values.iter().map(Value::depth).max().unwrap_or(0);
+        Items { values, depth, source: None }.into()
+    }
+}
+
+impl<'a> FromIterator<Value<'a>> for Value<'a> {
+    fn from_iter<I: IntoIterator<Item = Value<'a>>>(values: I) -> Self {
+        Vec::from_iter(values).into()
+    }
+}
+
+impl<'a> FromIterator<(Text<'a>, Value<'a>)> for Value<'a> {
+    fn from_iter<I: IntoIterator<Item = (Text<'a>, Value<'a>)>>(pairs: I) -> Self {
+        let pairs = pairs.into_iter();
+        let mut members = Members::with_capacity(pairs.size_hint().0);
+        for (name, value) in pairs {
+            members.put(name, value);
+        }
+        members.into()
+    }
+}
