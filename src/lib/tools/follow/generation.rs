@@ -1,0 +1,231 @@
+//! One generation of a log, and the rules that decide which file holds it.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use super::content::{Content, WINDOW_BYTES};
+use super::listing::{Listed, LogName};
+use super::position::{Fingerprint, Position, State};
+
+const SECOND_NS: i64 = 1_000_000_000;
+/// A copy can be this much older than the last write to its original, which continues to grow.
+const COPY_LAG_MAX_NS: i64 = 60 * SECOND_NS;
+
+/// The content that a program wrote to a log between two rotations.
+pub(super) struct Generation {
+    pub position: Position,
+    /// The position's path, also if that is not UTF-8.
+    pub path: PathBuf,
+    /// The open file, which outlasts a rename or a deletion.
+    pub content: Option<Content>,
+    /// Whether the file was seen to hold something else.
+    pub is_truncated: bool,
+    /// If the file is open but has left the listed directories: when it did, or last grew.
+    pub detached_at: Option<Instant>,
+    /// When the file last grew.
+    pub grown_at: Option<Instant>,
+}
+
+/// An open file that no generation has claimed yet.
+pub(super) struct Candidate {
+    pub file: Listed,
+    pub content: Content,
+    pub head: Vec<u8>,
+}
+
+/// How much of a generation another file must have to take its place.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Coverage {
+    Whole,
+    /// More was written and read between the copy and the truncation.
+    Start,
+}
+
+impl Generation {
+    pub fn stored(position: Position) -> Generation {
+        Generation {
+            path: PathBuf::from(&position.path),
+            position,
+            content: None,
+            is_truncated: false,
+            detached_at: None,
+            grown_at: None,
+        }
+    }
+
+    /// Starts at the beginning of a file of `log`, whose content has `size` bytes.
+    pub fn new(candidate: Candidate, log: LogName, size: u64) -> Generation {
+        let Candidate { file, content, head } = candidate;
+        let mut fingerprint = Fingerprint::default();
+        fingerprint.see(&head);
+        let position = Position {
+            name: log.name,
+            origin: log.origin,
+            path: file.text,
+            id: file.id,
+            stamp: file.stamp,
+            size,
+            lines: 0,
+            fingerprint,
+            state: State::Followed,
+        };
+        Generation { path: file.path, content: Some(content), ..Generation::stored(position) }
+    }
+
+    pub fn is_followed(&self) -> bool {
+        self.position.state == State::Followed
+    }
+
+    pub fn is_gone(&self) -> bool {
+        matches!(self.position.state, State::Gone { .. })
+    }
+
+    /// Returns whether the content has left the name that the program writes to.
+    pub fn is_rotated(&self) -> bool {
+        self.position.path != self.position.origin || self.detached_at.is_some()
+    }
+
+    pub fn unread_bytes(&self) -> u64 {
+        self.position.size.saturating_sub(self.position.fingerprint.offset)
+    }
+
+    /// Opens the file if it is closed. Returns `None` if the path names another file now.
+    pub fn open(&mut self) -> io::Result<Option<&mut Content>> {
+        if self.content.is_none() {
+            self.content = Content::open(&self.path, self.position.id)?;
+        }
+        Ok(self.content.as_mut())
+    }
+
+    /// Checks that the open file still holds the content, and returns the result.
+    pub fn verify(&mut self) -> io::Result<bool> {
+        if let Some(content) = &mut self.content
+            && !self.is_truncated
+        {
+            self.is_truncated = !self.position.fingerprint.matches(content)?;
+        }
+        Ok(!self.is_truncated)
+    }
+
+    /// Records the file's current name. Returns whether the position has changed.
+    pub fn relocate(&mut self, file: &Listed) -> bool {
+        self.detached_at = None;
+        self.path.clone_from(&file.path);
+        let was_gone = self.is_gone();
+        let position = &mut self.position;
+        if was_gone {
+            position.state = State::Followed;
+        } else if position.path == file.text {
+            return false;
+        }
+        position.path.clone_from(&file.text);
+        if let Some(log) = &file.log
+            && file.is_live()
+            && !file.originals.contains(&position.origin)
+        {
+            position.name.clone_from(&log.name);
+            position.origin.clone_from(&log.origin);
+        }
+        true
+    }
+
+    /// Returns whether the name and the times of another file let it hold this generation. Content
+    /// alone is no proof, because different logs start with the same lines.
+    pub fn may_move_to(&self, file: &Listed) -> bool {
+        let Position { origin, path, id, stamp, fingerprint, .. } = &self.position;
+        if self.is_truncated && file.id == *id {
+            return false;
+        }
+        let is_long = fingerprint.size_min() >= WINDOW_BYTES as u64;
+        if file.text == *path && (file.text == *origin || self.is_gone()) {
+            // The file was replaced by a copy of itself, or its device has another number.
+            let is_same_inode = id.born_ns.is_none() && file.id.inode == id.inode;
+            let has_same_stamp = file.stamp == *stamp && file.id.inode != id.inode;
+            return !self.is_truncated && (is_long || is_same_inode || has_same_stamp);
+        }
+        if self.is_gone() {
+            return false;
+        }
+        if file.originals.contains(origin) || file.originals.contains(path) {
+            return is_long || self.lag_ns(file) <= COPY_LAG_MAX_NS;
+        }
+        let born_ns = file.id.born_ns.unwrap_or(file.stamp.modified_ns);
+        let is_made_later = born_ns >= stamp.modified_ns.saturating_sub(SECOND_NS);
+        self.is_truncated && is_made_later && file.path.parent() == self.path.parent()
+    }
+
+    /// Returns how long before this generation's last known write the file was last written.
+    pub fn lag_ns(&self, file: &Listed) -> i64 {
+        self.position.stamp.modified_ns.saturating_sub(file.stamp.modified_ns)
+    }
+
+    /// Returns whether a candidate holds this generation.
+    pub fn is_in(&mut self, candidate: &mut Candidate, coverage: Coverage) -> io::Result<bool> {
+        let lag_ns = self.lag_ns(&candidate.file);
+        let fingerprint = &self.position.fingerprint;
+        if !fingerprint.allows(&candidate.head) {
+            return Ok(false);
+        }
+        let size = candidate.content.size()?;
+        match (coverage, &mut self.content) {
+            // The deleted file may have the last lines that its compressed copy lacks.
+            (Coverage::Whole, Some(deleted)) => {
+                Ok(deleted.size()? <= size && fingerprint.matches(&mut candidate.content)?)
+            }
+            (Coverage::Whole, None) => {
+                let has_size = self.position.state != State::Copy || size == fingerprint.offset;
+                Ok(has_size && fingerprint.matches(&mut candidate.content)?)
+            }
+            (Coverage::Start, Some(_)) => Ok(false),
+            // A later generation with the same first lines is newer than the last write.
+            (Coverage::Start, None) => Ok((-SECOND_NS..=COPY_LAG_MAX_NS).contains(&lag_ns)
+                && !candidate.file.originals.is_empty()
+                && candidate.file.text != self.position.origin
+                && fingerprint.matches_start(&mut candidate.content)?),
+        }
+    }
+
+    /// Continues in another file. Returns how many unread bytes that file lacks.
+    pub fn move_to(&mut self, candidate: Candidate) -> io::Result<u64> {
+        let Candidate { file, mut content, head } = candidate;
+        let size = content.size()?;
+        let offset = self.position.fingerprint.offset;
+        let lost_bytes = self.position.size.saturating_sub(size.max(offset));
+        if size < self.position.fingerprint.size_min() {
+            let offset = offset.min(size);
+            let mut fingerprint = Fingerprint::default();
+            fingerprint.see(&head);
+            fingerprint.seek(offset, &content.window(offset)?.unwrap_or_default());
+            self.position.fingerprint = fingerprint;
+        }
+        self.relocate(&file);
+        self.position.id = file.id;
+        self.position.stamp = file.stamp;
+        self.position.size = size;
+        self.content = Some(content);
+        self.is_truncated = false;
+        self.grown_at = None;
+        Ok(lost_bytes)
+    }
+
+    /// Returns whether a candidate repeats the start of this generation's file. Returns `None` if
+    /// that file was renamed or truncated, so that the comparison says nothing.
+    pub fn is_copied_in(&mut self, candidate: &mut Candidate) -> io::Result<Option<bool>> {
+        let born = self.position.id.born_ns.zip(candidate.file.id.born_ns);
+        let is_older = born.is_some_and(|(original, copy)| copy < original);
+        if self.is_gone()
+            || (is_older && !candidate.content.is_compressed())
+            || !self.position.fingerprint.allows(&candidate.head)
+        {
+            return Ok(Some(false));
+        }
+        let size = candidate.content.size()?;
+        let window = candidate.content.window(size)?;
+        let Some(original) = self.open()? else { return Ok(None) };
+        if original.head()?.starts_with(&candidate.head) && original.window(size)? == window {
+            return Ok(Some(true));
+        }
+        Ok(self.verify()?.then_some(false))
+    }
+}

@@ -1,0 +1,82 @@
+//! Splits text into lines, or into groups of lines such as stack traces.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use memchr::{memchr, memmem};
+use regex::bytes::Regex;
+
+use crate::types::text::bom_len;
+
+/// A group of lines ends when no input has arrived for this long.
+pub const MULTILINE_IDLE: Duration = Duration::from_millis(500);
+/// A group of lines ends before it would exceed this, which is half of the default
+/// `max.message.bytes`.
+const MULTILINE_BYTES_MAX: usize = 512 << 10;
+
+/// Finds the ends of records. The default makes each line a record.
+#[derive(Clone, Debug, Default)]
+pub struct LineSplitter {
+    /// Matches the first line of a record.
+    pub first_line: Option<Regex>,
+}
+
+/// What to do with the end of the input, where a record may still continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flush {
+    /// Wait for more input.
+    Nothing,
+    /// End the record after its last complete line.
+    Lines,
+    /// End the record, and also a line without its newline.
+    All,
+}
+
+impl LineSplitter {
+    /// Returns the length of the first record with its newline, or `None` if it is incomplete.
+    #[inline]
+    pub fn record_len(&self, input: &[u8], flush: Flush) -> Option<usize> {
+        let mut len = line_len(input, flush)?;
+        let Some(first_line) = &self.first_line else { return Some(len) };
+        while let Some(next_len) = line_len(&input[len..], flush) {
+            let next = without_newline(&input[len..len + next_len]);
+            if len + next_len > MULTILINE_BYTES_MAX || first_line.is_match(next) {
+                return Some(len);
+            }
+            len += next_len;
+        }
+        (flush != Flush::Nothing || input.len() > MULTILINE_BYTES_MAX).then_some(len)
+    }
+
+    /// Returns a record without its byte order mark, its last newline and the CR of each CRLF.
+    #[inline]
+    pub fn text<'a>(&self, record: &'a [u8]) -> Cow<'a, [u8]> {
+        let text = without_newline(&record[bom_len(record)..]);
+        if self.first_line.is_none() || memmem::find(text, b"\r\n").is_none() {
+            return Cow::Borrowed(text);
+        }
+        let lines: Vec<&[u8]> =
+            text.split_inclusive(|byte| *byte == b'\n').map(without_newline).collect();
+        let mut joined = lines.join(&b'\n');
+        if text.ends_with(b"\n") {
+            joined.push(b'\n');
+        }
+        Cow::Owned(joined)
+    }
+}
+
+#[inline]
+fn line_len(input: &[u8], flush: Flush) -> Option<usize> {
+    match memchr(b'\n', input) {
+        Some(at) => Some(at + 1),
+        None => (flush == Flush::All && !input.is_empty()).then_some(input.len()),
+    }
+}
+
+#[inline]
+fn without_newline(line: &[u8]) -> &[u8] {
+    match line {
+        [text @ .., b'\r', b'\n'] | [text @ .., b'\n'] => text,
+        text => text,
+    }
+}
