@@ -786,6 +786,12 @@ pub mod tools {
         }
     }
 
+    pub mod follow {
+        pub use crate::tools::follow::{
+            Chunk, FilePattern, Flush, Follower, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE,
+        };
+    }
+
     pub mod log_end {
         pub use crate::tools::log_end::wait_until_readable;
     }

@@ -55,6 +55,8 @@ pub enum ToolErrorKind {
     RecordExpired,
     /// Records did not become readable in time, as behind an open transaction.
     Unreadable,
+    /// A followed file cannot be read.
+    UnreadableFile,
     /// The change would break a service that keeps its state in the topic.
     StateTopic,
     /// An offset is past the end of the log.

@@ -9,6 +9,7 @@ mod cancellation;
 pub mod checkpoint;
 pub mod copy;
 mod endpoint;
+pub mod follow;
 pub mod log_end;
 pub mod offset_map;
 pub mod offsets;

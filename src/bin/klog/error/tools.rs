@@ -33,6 +33,7 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::LossyTarget => Failure::failed("lossy_target", message),
             ToolErrorKind::RecordExpired => Failure::failed("record_expired", message),
             ToolErrorKind::Unreadable => Failure::failed("timeout", message),
+            ToolErrorKind::UnreadableFile => Failure::failed("io", message),
             ToolErrorKind::StateTopic => Failure::failed("state_topic", message),
             ToolErrorKind::OffsetPastEnd => Failure::failed("OFFSET_OUT_OF_RANGE", message),
             ToolErrorKind::UnknownGroup => Failure::failed("unknown_group", message),

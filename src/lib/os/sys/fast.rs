@@ -2,11 +2,14 @@
 //! without them.
 #![allow(unsafe_code)]
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
@@ -30,6 +33,7 @@ use nix::sys::statfs::{
 };
 use nix::sys::utsname::uname;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::{ReadWriteFlags, preadv2, pwritev2, retry_on_intr};
 use rustix::net::connect_unspec;
 use rustix::process::{
@@ -37,7 +41,7 @@ use rustix::process::{
     pidfd_open, pidfd_send_signal, set_parent_process_death_signal, set_ptracer,
 };
 
-use super::{FileLength, lower_limit};
+use super::{DirEvent, FileLength, lower_limit};
 use crate::os::durable::is_unsupported;
 
 /// Whether [`terminate_with_parent`] has an effect.
@@ -232,6 +236,52 @@ pub fn accept_unpaced(listener: &impl AsFd) -> io::Result<()> {
 }
 
 /// Returns how many data packets a TCP socket has sent (`tcpi_data_segs_out`).
+/// Reports changes of the files in some directories.
+#[derive(Debug)]
+pub struct DirWatcher(OwnedFd);
+
+impl DirWatcher {
+    /// Fails if the system cannot watch directories. The caller must then poll.
+    pub fn new() -> io::Result<DirWatcher> {
+        Ok(DirWatcher(inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?))
+    }
+
+    /// Returns a descriptor that is readable while there are events.
+    pub fn fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+
+    /// Watches a directory until it is deleted. Returns the same number for the same directory.
+    pub fn watch(&self, directory: &Path) -> io::Result<i32> {
+        let names = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
+        let own = WatchFlags::MOVE_SELF | WatchFlags::EXCL_UNLINK;
+        let flags = names | own | WatchFlags::MODIFY | WatchFlags::ATTRIB;
+        Ok(inotify::add_watch(&self.0, directory, flags)?)
+    }
+
+    /// Takes the pending events without blocking.
+    pub fn take_events(&self) -> Vec<DirEvent> {
+        /// The kernel's default queue length. More events arrived during the call.
+        const EVENTS_MAX: usize = 16_384;
+        let mut buffer = [MaybeUninit::uninit(); 16 << 10];
+        let mut reader = inotify::Reader::new(&self.0, &mut buffer);
+        let mut events = Vec::new();
+        while events.len() < EVENTS_MAX || !reader.is_buffer_empty() {
+            let Ok(event) = reader.next() else { break };
+            let name = event.file_name().map(|name| OsStr::from_bytes(name.to_bytes()).to_owned());
+            events.push(match name {
+                None => DirEvent::Other,
+                Some(_) if event.events().contains(ReadFlags::ISDIR) => DirEvent::Other,
+                Some(name) if event.events() == ReadFlags::MODIFY => {
+                    DirEvent::Written(event.wd(), name)
+                }
+                Some(name) => DirEvent::Changed(event.wd(), name),
+            });
+        }
+        events
+    }
+}
+
 #[cfg(test)]
 pub fn packets_sent(socket: &impl AsFd) -> u32 {
     use nix::libc::{IPPROTO_TCP, TCP_INFO, getsockopt};

@@ -22,6 +22,7 @@ mod uptime;
 #[cfg(not(any(target_os = "linux", target_os = "macos")))]
 compile_error!("klog supports only Linux and macOS");
 
+use std::ffi::OsString;
 use std::io;
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -44,6 +45,18 @@ pub const NO_SIGPIPE: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_NOSIG
 pub enum FileLength {
     Extend,
     Keep,
+}
+
+/// A change in a directory of a [`DirWatcher`], with the number of its watch and the file's name.
+#[derive(Debug)]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), allow(dead_code))]
+pub enum DirEvent {
+    /// A file was written or truncated.
+    Written(i32, OsString),
+    /// A file was created, renamed or deleted, or its permissions were changed.
+    Changed(i32, OsString),
+    /// A directory has changed, or events were lost.
+    Other,
 }
 
 /// The state of a process.

@@ -22,7 +22,7 @@ use rustix::io::{Errno, FdFlags, fcntl_setfd, retry_on_intr};
 use rustix::net::{SocketType, bind, getsockname};
 use rustix::process::{Pid, Resource, Signal, getppid};
 
-use super::{BACKLOG_MAX, FileLength, lower_limit, memory_use};
+use super::{BACKLOG_MAX, DirEvent, FileLength, lower_limit, memory_use};
 use crate::os::durable::{is_unsupported, sync_dir};
 
 pub const HAS_PARENT_DEATH_SIGNAL: bool = false;
@@ -280,6 +280,27 @@ pub fn confine_worker(bytes_max: u64) -> io::Result<()> {
 }
 
 pub fn disable_huge_pages() {}
+
+#[derive(Debug)]
+pub enum DirWatcher {}
+
+impl DirWatcher {
+    pub fn new() -> io::Result<DirWatcher> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub fn fd(&self) -> BorrowedFd<'_> {
+        match *self {}
+    }
+
+    pub fn watch(&self, _directory: &Path) -> io::Result<i32> {
+        match *self {}
+    }
+
+    pub fn take_events(&self) -> Vec<DirEvent> {
+        match *self {}
+    }
+}
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]

@@ -85,6 +85,12 @@ impl<'a> InputDecoder<'a> {
         }
     }
 
+    /// Returns whether input that starts like this passes through, apart from a byte order mark.
+    pub(crate) fn is_plain(start: &[u8]) -> bool {
+        let mut decoder = InputDecoder::new(Box::new(start), true);
+        decoder.detect_layer().is_ok() && !decoder.is_transforming
+    }
+
     /// Returns whether the input is decompressed or transcoded. If so, the decoder reads ahead.
     pub fn is_transforming(&self) -> bool {
         self.is_transforming

@@ -141,6 +141,22 @@ impl<'f> RecordParser<'f> {
         }
     }
 
+    /// Parses the start of `text`, which the caller has cut at the end of a line, and which starts
+    /// on line `line`. Without a JSON format, all of it is one record.
+    #[inline(always)]
+    pub fn step_in_text<'a>(
+        &'a mut self,
+        text: &'a [u8],
+        line: u64,
+    ) -> Result<ParseStep<'a>, InputError> {
+        if let Framing::Lines { key } = self.framing {
+            return Ok(ParseStep::Record(split_key(key.as_ref(), text), text.len()));
+        }
+        self.documents = DocumentSplitter::Sequence;
+        self.line = line;
+        self.step(text, true)
+    }
+
     /// Returns the line on which the next JSON document or CSV row of `input` starts. Returns
     /// `None` for other formats.
     #[inline]

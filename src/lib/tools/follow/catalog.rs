@@ -82,29 +82,29 @@ impl Catalog {
         let listing = self.scope.list(&known, Breadth::Relevant, reporter)?;
         self.unreadable.retain(|id, _| listing.contains_key(id));
 
-        let mut taken = BTreeSet::new();
-        let numbers = self.numbers(|generation| generation.position.state != State::Copy);
-        let mut missing = self.find_by_id(numbers, &listing, &mut taken, reporter)?;
-        let copies = self.find_copies(&listing);
+        let (mut missing, mut taken) = self.find_by_id(&listing, reporter)?;
+        let mut wider = None;
+        if !missing.is_empty() {
+            let all = self.scope.list(&known, Breadth::WholeDirectories, reporter)?;
+            (missing, taken) = self.find_by_id(&all, reporter)?;
+            wider = Some(all);
+        }
+        let files = wider.as_ref().unwrap_or(&listing);
+        let copies = self.find_copies(files);
         let is_new = |catalog: &Catalog, file: &Listed| {
             !copies.contains_key(&file.id) && catalog.is_wanted(file)
         };
         let mut candidates = Vec::new();
-        let gone = self.numbers(Generation::is_gone);
-        let has_new = listing.values().any(|file| !taken.contains(&file.id) && is_new(self, file));
-        if has_new || !missing.is_empty() {
-            let breadth =
-                if missing.is_empty() { Breadth::Relevant } else { Breadth::WholeDirectories };
-            let again = self.scope.list(&known, breadth, reporter)?;
-            if !relevant_names(&again).eq(relevant_names(&listing)) {
-                return None;
+        for file in files.values().filter(|file| !taken.contains(&file.id)) {
+            let is_sought = missing.iter().any(|number| self.generations[number].may_move_to(file));
+            if is_sought || is_new(self, file) {
+                candidates.extend(self.open(file.clone(), reporter)?);
             }
-            missing = self.find_by_id(missing, &again, &mut taken, reporter)?;
-            for file in again.into_values().filter(|file| !taken.contains(&file.id)) {
-                let mut seekers = missing.iter().map(|number| &self.generations[number]);
-                if is_new(self, &file) || seekers.any(|generation| generation.may_move_to(&file)) {
-                    candidates.extend(self.open(file, reporter)?);
-                }
+        }
+        if !candidates.is_empty() || !missing.is_empty() {
+            let again = self.scope.list(&known, Breadth::Relevant, reporter)?;
+            if !outline(&again).eq(outline(files)) {
+                return None;
             }
         }
 
@@ -114,6 +114,7 @@ impl Catalog {
             self.give_up(number, reporter);
         }
         candidates.retain(|candidate| is_new(self, &candidate.file));
+        let gone = self.numbers(Generation::is_gone);
         self.claim(gone, &mut candidates, Coverage::Whole, &mut taken, reporter);
 
         let mut moved = self.numbers(|generation| generation.position.state == State::Copy);
@@ -142,16 +143,16 @@ impl Catalog {
             && self.unreadable.get(&file.id) != Some(&Some(file.stamp))
     }
 
-    /// Finds generations by their inodes. Returns those that have just lost their files.
+    /// Finds generations by their inodes. Returns those that have just lost their files, and the
+    /// files of the others.
     fn find_by_id(
         &mut self,
-        numbers: Vec<u64>,
         listing: &Listing,
-        taken: &mut BTreeSet<FileId>,
         reporter: &dyn Reporter,
-    ) -> Option<Vec<u64>> {
+    ) -> Option<(Vec<u64>, BTreeSet<FileId>)> {
         let mut missing = Vec::new();
-        for number in numbers {
+        let mut taken = BTreeSet::new();
+        for number in self.numbers(|generation| generation.position.state != State::Copy) {
             let generation = self.generations.get_mut(&number)?;
             let id = generation.position.id;
             let Some(file) = listing.get(&id).filter(|file| !taken.contains(&file.id)) else {
@@ -187,7 +188,7 @@ impl Catalog {
                 self.pending.insert(number);
             }
         }
-        Some(missing)
+        Some((missing, taken))
     }
 
     /// Returns the known copies that are unchanged.
@@ -510,6 +511,8 @@ fn copy_in(mut candidate: Candidate, log: LogName) -> io::Result<Generation> {
     Ok(copy)
 }
 
-fn relevant_names(listing: &Listing) -> impl Iterator<Item = (FileId, &str)> {
-    listing.values().filter(|file| file.is_relevant).map(|file| (file.id, file.text.as_str()))
+/// Returns what must not change during a scan: the files, their names, and which are empty.
+fn outline(listing: &Listing) -> impl Iterator<Item = (FileId, &str, bool)> {
+    let relevant = listing.values().filter(|file| file.is_relevant);
+    relevant.map(|file| (file.id, file.text.as_str(), file.stamp.bytes == 0))
 }

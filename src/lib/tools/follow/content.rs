@@ -170,12 +170,12 @@ impl Content {
             Some(decoding) if decoding.start <= start => decoding,
             _ => Decoding { decoder: self.decoder(codec)?, start: 0, bytes: Vec::new() },
         };
-        let Decoding { decoder, bytes, .. } = &mut decoding;
         let skipped = start - decoding.start;
+        let Decoding { decoder, bytes, .. } = &mut decoding;
         let buffered = skipped.min(bytes.len() as u64);
         bytes.drain(..buffered as usize);
-        io::copy(&mut decoder.take(skipped - buffered), &mut io::sink())?;
-        decoder.take(len.saturating_sub(bytes.len()) as u64).read_to_end(bytes)?;
+        io::copy(&mut decoder.by_ref().take(skipped - buffered), &mut io::sink())?;
+        decoder.by_ref().take(len.saturating_sub(bytes.len()) as u64).read_to_end(bytes)?;
 
         buffer.clear();
         buffer.extend_from_slice(&bytes[..len.min(bytes.len())]);

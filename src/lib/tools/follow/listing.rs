@@ -203,7 +203,9 @@ impl Scope {
                 }
                 let metadata = match path.symlink_metadata() {
                     Ok(metadata) => metadata,
-                    Err(error) if is_relevant && error.kind() == ErrorKind::NotFound => return None,
+                    Err(error) if is_relevant && error.kind() == ErrorKind::NotFound => {
+                        return None;
+                    }
                     Err(_) => continue,
                 };
                 let originals = originals(&name.to_string_lossy());
@@ -310,8 +312,9 @@ impl Scope {
     /// Returns the log that a file belongs to. A file that matches a pattern is a log of its own,
     /// unless its name extends that of a log that `exists`.
     fn log_of(&self, path: &Path, exists: &dyn Fn(&Path) -> bool) -> Option<LogName> {
-        let log_at =
-            |origin: &Path| Some(LogName { name: self.matched_name(origin)?, origin: lossy(origin) });
+        let log_at = |origin: &Path| {
+            Some(LogName { name: self.matched_name(origin)?, origin: lossy(origin) })
+        };
         let name = path.file_name()?.to_string_lossy();
         let own = log_at(path);
         let mut origins = suffix_origins(&name);

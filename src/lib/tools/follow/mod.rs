@@ -252,7 +252,10 @@ impl Follower {
             match self.catalog.generations.get(&number) {
                 Some(generation)
                     if generation.is_followed()
-                        && generation.content.as_ref().is_some_and(|open| !open.is_compressed()) =>
+                        && generation
+                            .content
+                            .as_ref()
+                            .is_some_and(|open| !open.is_compressed()) =>
                 {
                     self.catalog.pending.insert(number);
                 }

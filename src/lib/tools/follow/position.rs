@@ -49,7 +49,9 @@ pub(super) enum State {
     /// The file repeats the start of another, so it is not read.
     Copy,
     /// The file is missing. It may return, as when its file system is mounted again.
-    Gone { since_ns: i64 },
+    Gone {
+        since_ns: i64,
+    },
 }
 
 /// An offset, with the CRC-32C checksums that recognise the content that it belongs to.

@@ -8,6 +8,7 @@ use klog::internal::records::input::{DateOrder, DecimalMark};
 use klog::internal::records::time::{invalid_time_message, now_ms, parse_time};
 use klog::types::WallMs;
 
+use super::follow_args::FollowArgs;
 use crate::args::{self, InvalidValue};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::error::Failure;
@@ -64,6 +65,8 @@ pub struct ProduceArgs {
     /// Read from these files (- for stdin)
     #[arg(short, long, value_name = "FILE", num_args = 0.., value_parser = args::path)]
     pub lines: Option<Vec<PathBuf>>,
+    #[command(flatten)]
+    pub following: FollowArgs,
     /// Send each file as one record
     ///
     /// Without FILE, sends all of stdin as one record.
@@ -142,7 +145,7 @@ pub struct ProduceArgs {
     ///
     /// Accepts RFC 3339, a local date, epoch seconds or milliseconds, or a relative time such as
     /// -1h.
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, hide_short_help = true)]
     pub timestamp: Option<WallMs>,
     /// Write records that are past the retention
     ///
@@ -191,7 +194,8 @@ pub struct ProduceArgs {
     /// Save failed records to FILE as JSON lines
     ///
     /// Each has its file, line and the reason. An existing FILE is replaced. If the run may not
-    /// have retried every record in the old FILE, klog keeps it as FILE.before.
+    /// have retried every record in the old FILE, klog keeps it as FILE.before. With --follow,
+    /// klog appends to FILE.
     #[arg(long, value_name = "FILE", value_parser = args::path)]
     pub failed: Option<PathBuf>,
     /// Print a delivery report for each record
@@ -279,6 +283,10 @@ pub fn command() -> Subcommand {
             (
                 "klog consume a -e -J | klog produce b -J",
                 "Copy a topic with its keys, values, headers and timestamps",
+            ),
+            (
+                "klog produce logs --follow '/var/log/app/*.log'",
+                "Ship each line of some log files exactly once",
             ),
             (
                 "klog produce prices -l prices.txt --txn import",

@@ -79,6 +79,26 @@ impl FailedFile {
         })
     }
 
+    /// Opens the file and keeps its content.
+    pub fn open_to_append(path: &Path) -> io::Result<FailedFile> {
+        let file = File::options().append(true).create(true).open(path)?;
+        Ok(FailedFile {
+            path: path.to_owned(),
+            file: BufWriter::with_capacity(PIPE_BUF, file),
+            previous: PreviousFile::Nothing,
+            input: Input::Files(Vec::new()),
+            may_be_unread: false,
+            error: None,
+        })
+    }
+
+    /// Appends lines, and waits until a regular file has them on disk.
+    pub fn append_durably(&mut self, lines: &[u8]) -> io::Result<()> {
+        let file = self.file.get_mut();
+        file.write_all(lines)?;
+        if file.metadata()?.is_file() { file.sync_data() } else { Ok(()) }
+    }
+
     pub fn append(&mut self, line: &[u8]) {
         self.may_be_unread |=
             matches!(self.previous, PreviousFile::InPlace) && is_piped(&self.input, true);

@@ -9,6 +9,7 @@ use klog::internal::records::input::{
 };
 
 use super::failed_file::{InputProgress, without_leading_line_breaks};
+use super::multiline::TextFeeder;
 use super::options::{Input, Options};
 use super::origins::LineRun;
 use super::sink::Sink;
@@ -140,6 +141,9 @@ fn read_source(
     stats: &mut InputStats,
     out: Output,
 ) -> anyhow::Result<Option<anyhow::Error>> {
+    if sink.options().splitter.first_line.is_some() {
+        return read_multiline(source, sink, tracker, stats, out);
+    }
     let mut progress = out.progress("produced", source.length(), Unit::Bytes);
     if source.is_terminal() || sink.writes_stdout() && !output::is_stdout_redirected() {
         progress.clear();
@@ -203,6 +207,29 @@ fn read_source(
     }
     feeder.progress.clear();
     Ok(None)
+}
+
+/// Like [`read_source`], for `--multiline`.
+fn read_multiline(
+    source: &mut Source<'_>,
+    sink: &mut Sink<'_>,
+    tracker: &DeliveryTracker,
+    stats: &mut InputStats,
+    out: Output,
+) -> anyhow::Result<Option<anyhow::Error>> {
+    let mut feeder = TextFeeder::new(sink, tracker, source.shutdown(), stats.records, out);
+    let result = feeder.read_source(sink, source);
+    stats.records = feeder.records;
+    stats.bytes += feeder.bytes;
+    match result? {
+        Ok(FillResult::Interrupted) => {
+            stats.is_interrupted = true;
+            stats.is_incomplete |= !source.bytes().is_empty() || source.has_more();
+            Ok(None)
+        }
+        Ok(FillResult::More | FillResult::End) => Ok(None),
+        Err(error) => Ok(Some(anyhow::Error::from(error).context("cannot read the input"))),
+    }
 }
 
 /// Parses the buffered input of one source and passes its records to the sink.

@@ -8,20 +8,24 @@ mod command;
 mod deleted_topics;
 mod encoding;
 mod failed_file;
+mod follow;
+mod follow_args;
 mod input;
 mod loss;
+mod multiline;
 mod options;
 mod origins;
+mod recovery;
 mod sink;
 mod source;
+mod stall;
 mod stdout;
 mod tracker;
 mod writers;
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use klog::client::{Acks, Client, ClientError, RetryStatus, Topics};
+use klog::client::Acks;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -37,6 +41,7 @@ use encoding::RecordEncoder;
 use input::{InputStats, read_inputs};
 use options::Options;
 use sink::Sink;
+use stall::warn_when_stalled;
 use stdout::BackgroundStdout;
 use tracker::DeliveryTracker;
 
@@ -44,12 +49,10 @@ use tracker::DeliveryTracker;
 /// input may be slow.
 const DEFAULTS: &[(&str, &str)] =
     &[("allow.auto.create.topics", "true"), ("transaction.timeout.ms", "900000")];
+/// With `--follow`, a killed run's transaction blocks consumers only for the usual timeout.
+const FOLLOW_DEFAULTS: &[(&str, &str)] =
+    &[("allow.auto.create.topics", "true"), ("transaction.timeout.ms", "60000")];
 const TRANSACTION_PROPERTIES: &[(&str, &str)] = &[("acks", "all"), ("enable.idempotence", "true")];
-
-/// How often to check whether pending records make progress.
-const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Retriable broker errors are reported after this many checks without progress.
-const STALLED_CHECKS_MIN: u32 = 3;
 
 /// The result with `--json`.
 #[derive(Serialize)]
@@ -85,11 +88,15 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
 
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = Shutdown::install_fd(out)?;
-    spawn_monitors(&session, &options, &sink, &tracker, out);
 
     let started = Instant::now();
     let mut stats = InputStats::default();
-    let result = read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out);
+    let result = if options.follows() {
+        follow::ship(&session, &options, &mut sink, &tracker, &shutdown, &mut stats.bytes)
+    } else {
+        spawn_monitors(&session, &options, &sink, &tracker, out);
+        read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out)
+    };
     let is_interrupted = (stats.is_interrupted || shutdown.is_requested())
         && (stats.is_incomplete || sink.is_open());
     let result = sink.finish_transaction(result, is_interrupted, &shutdown);
@@ -147,8 +154,9 @@ fn client_config(options: &Options, ctx: &Context) -> anyhow::Result<SessionConf
     if options.txn.is_some() {
         required.extend(TRANSACTION_PROPERTIES);
     }
+    let defaults = if options.follows() { FOLLOW_DEFAULTS } else { DEFAULTS };
     let mut config =
-        session::config_with(ctx, CommandProperties { defaults: DEFAULTS, required: &required })?;
+        session::config_with(ctx, CommandProperties { defaults, required: &required })?;
     for (key, value) in &options.properties {
         config.client.set(key, value)?;
     }
@@ -222,65 +230,4 @@ fn print_summary(
         ));
     }
     Ok(())
-}
-
-/// Warns when records are stuck, which would otherwise go unreported until `delivery.timeout.ms`
-/// expires.
-///
-/// The cause may be that no broker is reachable, that brokers return retriable errors, or that one
-/// partition has no leader while others make progress.
-async fn warn_when_stalled(
-    client: Client,
-    retry_status: Arc<RetryStatus>,
-    tracker: DeliveryTracker,
-    out: Output,
-) {
-    let seconds = client.config().producer.delivery_timeout.as_secs();
-    let mut previous = None;
-    let mut stalled_checks = 0;
-    let mut has_warned = false;
-    let mut stored_at_warning = None;
-    loop {
-        tokio::time::sleep(STALL_CHECK_INTERVAL).await;
-        let settled = tracker.settled_if_pending();
-        let partition_error = retry_status.stall_cause();
-        let has_progress = settled.is_none() || settled != previous;
-        if settled.is_some() {
-            previous = settled;
-        }
-        stalled_checks = if has_progress { 0 } else { stalled_checks + 1 };
-        if has_progress && partition_error.is_none() {
-            has_warned = false;
-            // Records that time out are progress too, but do not end the outage.
-            if stored_at_warning.is_some_and(|stored| tracker.stored() > stored) {
-                stored_at_warning = None;
-                out.end_outage();
-            }
-            continue;
-        }
-        if has_warned {
-            continue;
-        }
-
-        let metadata = client.metadata(Topics::None).await;
-        let last_error = retry_status.last_error();
-        let (error, action) = match (&metadata, &partition_error, &last_error) {
-            // The stall may have ended during the request.
-            _ if !has_progress && tracker.settled_if_pending() != settled => continue,
-            (Err(error @ ClientError::NoBroker { .. }), ..) => {
-                (error, format!("waiting up to {seconds} s for a broker"))
-            }
-            (_, Some(error), _) => {
-                (error, format!("retrying the affected records for up to {seconds} s"))
-            }
-            // A leader change also causes errors, but only briefly.
-            (_, None, Some(error)) if stalled_checks >= STALLED_CHECKS_MIN => {
-                (error, format!("retrying for up to {seconds} s"))
-            }
-            _ => continue,
-        };
-        out.outage(error, format!("{error}; {action} (delivery.timeout.ms)"));
-        has_warned = true;
-        stored_at_warning = Some(tracker.stored());
-    }
 }

@@ -10,6 +10,7 @@ use klog::internal::records::input::{
     CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat,
 };
 use klog::internal::records::output::OutputFormat;
+use klog::internal::tools::follow::{FilePattern, LineSplitter};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::command::{CreateSpec, HeaderArg, InputType, ProduceArgs};
@@ -22,6 +23,9 @@ pub struct Options {
     /// `None` if each record names its topic.
     pub topic: Option<TopicName>,
     pub input: Input,
+    /// The patterns of `--follow`, which replace the input.
+    pub follow: Vec<FilePattern>,
+    pub splitter: LineSplitter,
     pub framing: Framing,
     /// How CSV cells spell numbers and dates.
     pub locale: CellLocale,
@@ -95,6 +99,10 @@ pub struct TxnOptions {
 }
 
 impl Options {
+    pub fn follows(&self) -> bool {
+        !self.follow.is_empty()
+    }
+
     /// Returns warnings about flags that are valid but probably mistaken.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.headers.iter().filter(|(_, value)| value.is_none()).filter_map(|(name, _)| {
@@ -130,6 +138,8 @@ impl Options {
 
         let input = input(&args)?;
         check_outputs(&args, &input, json)?;
+        args.following.check(&framing, topic.as_ref())?;
+        let txn = txn(&args, topic.as_ref())?;
         Ok(Options {
             topic,
             input,
@@ -140,7 +150,9 @@ impl Options {
             keeps_partitions: args.keep_partitions,
             allows_ambiguous: args.allow_ambiguous,
             expired: on_expired(&args),
-            txn: txn(&args)?,
+            txn,
+            follow: args.following.follow,
+            splitter: LineSplitter { first_line: args.following.multiline },
             key_schema: args.key_schema,
             value_schema: args.value_schema,
             registry: args.registry,
@@ -232,19 +244,21 @@ fn on_expired(args: &ProduceArgs) -> OnExpired {
     }
 }
 
-fn txn(args: &ProduceArgs) -> Result<Option<TxnOptions>, Failure> {
-    match (&args.txn, args.txn_every) {
+fn txn(args: &ProduceArgs, topic: Option<&TopicName>) -> Result<Option<TxnOptions>, Failure> {
+    let follow_id = topic.and_then(|topic| args.following.transactional_id(topic));
+    let flag = if follow_id.is_some() { "--follow" } else { "--txn" };
+    match (args.txn.as_ref().or(follow_id.as_ref()), args.txn_every) {
         (None, None) => Ok(None),
         (None, Some(_)) => {
             Err(Failure::usage("--txn-every needs a transactional id")
                 .hint("set one with --txn ID"))
         }
         (Some(_), Some(0)) => Err(Failure::usage("--txn-every must be at least 1")),
-        _ if args.failed.is_some() => Err(Failure::usage(
+        _ if args.failed.is_some() && follow_id.is_none() => Err(Failure::usage(
             "cannot use --failed with --txn: a transaction stores all of its records or none",
         )),
         _ if args.acks.as_ref().is_some_and(|acks| acks != "all") => {
-            Err(Failure::usage("--txn needs --acks all"))
+            Err(Failure::usage(format!("{flag} needs --acks all")))
         }
         (Some(id), every) => Ok(Some(TxnOptions { id: id.clone(), every })),
     }

@@ -20,6 +20,11 @@ impl LineRun {
         LineRun { number, line: 1, stride: 1 }
     }
 
+    /// One record per line, from the middle of a file.
+    pub fn at(number: u64, line: u64) -> LineRun {
+        LineRun { number, line, stride: 1 }
+    }
+
     /// Returns a new run if this one does not predict the record's line.
     pub fn break_at(self, number: u64, line: u64) -> Option<LineRun> {
         (self.line_of(number) != line).then(|| LineRun {

@@ -17,6 +17,7 @@ use klog::types::{PartitionIndex, TopicName, WallMs};
 use super::encoding::RecordEncoder;
 use super::failed_file::without_leading_line_breaks;
 use super::options::Options;
+use super::recovery::RejectedRecords;
 use super::stdout::BackgroundStdout;
 use super::tracker::{self, DeliveryTracker};
 use super::writers::TopicWriters;
@@ -62,6 +63,8 @@ pub struct Sink<'a> {
     /// The number of records in the open transaction.
     open_records: u64,
     pub committed: Committed,
+    /// The records that a broker has rejected in an earlier attempt of the transaction.
+    pub rejected: RejectedRecords,
 }
 
 /// Implements `--rate`.
@@ -111,15 +114,7 @@ impl<'a> Sink<'a> {
         stdout: Option<BackgroundStdout>,
         out: Output,
     ) -> anyhow::Result<Sink<'a>> {
-        let callback_tracker = tracker.clone();
-        let on_delivery = move |delivery: &DeliveryReport| callback_tracker.on_delivery(delivery);
-        let producer = match &options.txn {
-            Some(txn) => {
-                session.block_on(Producer::transactional(&session.client, &txn.id, on_delivery))?
-            }
-            None => session.block_on(async { Producer::new(&session.client, on_delivery) }),
-        };
-
+        let producer = new_producer(session, options, &tracker)?;
         let mut sink = Sink {
             session,
             options,
@@ -139,13 +134,41 @@ impl<'a> Sink<'a> {
             is_open: false,
             open_records: 0,
             committed: Committed::default(),
+            rejected: RejectedRecords::default(),
         };
 
         if let Some(topic) = &options.topic {
             sink.fixed_writer = Some(sink.writers.open(&sink.producer, topic)?);
         }
-        sink.begin()?;
+        if !options.follows() {
+            sink.begin()?;
+        }
         Ok(sink)
+    }
+
+    /// Replaces the producer after a failed transaction, which fences the old one.
+    pub fn replace_producer(&mut self) -> anyhow::Result<()> {
+        self.producer = new_producer(self.session, self.options, &self.tracker)?;
+        if let Some(topic) = &self.options.topic {
+            self.fixed_writer = Some(self.writers.open(&self.producer, topic)?);
+        }
+        Ok(())
+    }
+
+    /// Aborts a transaction whose records will be sent again.
+    pub fn discard_transaction(&mut self) {
+        self.abort();
+        self.is_open = false;
+        self.open_records = 0;
+        self.tracker.on_abort();
+    }
+
+    pub fn producer(&self) -> &Producer {
+        &self.producer
+    }
+
+    pub fn options(&self) -> &'a Options {
+        self.options
     }
 
     /// Returns the schema of values, if they are encoded with one.
@@ -172,6 +195,7 @@ impl<'a> Sink<'a> {
     ///
     /// A record that completes a transaction commits it at once, because the next record may take
     /// long to arrive.
+    #[inline]
     pub fn push(
         &mut self,
         parsed: &InputRecord<'_>,
@@ -179,8 +203,20 @@ impl<'a> Sink<'a> {
         number: u64,
         shutdown: &ShutdownFd,
     ) -> anyhow::Result<()> {
+        self.push_with(parsed, &[], input, number, shutdown)
+    }
+
+    /// Like [`Sink::push`], with headers that follow all others.
+    pub fn push_with(
+        &mut self,
+        parsed: &InputRecord<'_>,
+        extra: &[Header<'_>],
+        input: &[u8],
+        number: u64,
+        shutdown: &ShutdownFd,
+    ) -> anyhow::Result<()> {
         self.begin()?;
-        self.send(parsed, input, number, shutdown)?;
+        self.send(parsed, extra, input, number, shutdown)?;
         self.open_records += 1;
         match self.options.txn.as_ref().and_then(|txn| txn.every) {
             Some(every) if self.open_records >= every => self.commit(shutdown),
@@ -189,7 +225,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Begins a transaction if `--txn` is set and none is open.
-    fn begin(&mut self) -> anyhow::Result<()> {
+    pub fn begin(&mut self) -> anyhow::Result<()> {
         if self.options.txn.is_some() && !self.is_open {
             self.session.block_on(self.producer.begin())?;
             self.is_open = true;
@@ -207,11 +243,12 @@ impl<'a> Sink<'a> {
     fn send(
         &mut self,
         parsed: &InputRecord<'_>,
+        extra: &[Header<'_>],
         input: &[u8],
         number: u64,
         shutdown: &ShutdownFd,
     ) -> anyhow::Result<()> {
-        let mut headers = headers_of(self.options, parsed);
+        let mut headers = headers_of(self.options, parsed, extra);
         if let Some(encoder) = &self.encoder {
             headers.to_mut().retain(|header| !encoder.replaces(header));
         }
@@ -250,10 +287,11 @@ impl<'a> Sink<'a> {
         };
 
         guard.check(writer, &record, number)?;
-
-        if let Some(rate_limiter) = &mut self.rate_limiter {
-            rate_limiter.on_send(Instant::now());
+        if let Some(failure) = self.rejected.find(&record) {
+            self.tracker.reject(number, topic, &record, failure);
+            return Ok(());
         }
+
         let tag = tracker::tag(number, partition);
         let pushed = loop {
             match writer.push(&record, tag) {
@@ -280,7 +318,7 @@ impl<'a> Sink<'a> {
             Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
                 if self.writers.ensure_partition(&self.producer, tp) {
                     // The topic has the partition now, so retry.
-                    return self.send(parsed, input, number, shutdown);
+                    return self.send(parsed, extra, input, number, shutdown);
                 }
                 let mut failure = Failure::failed("not_stored", error.to_string());
                 if self.options.partition.is_none() && !self.has_shown_partition_hint {
@@ -295,6 +333,9 @@ impl<'a> Sink<'a> {
             }
         }
 
+        if let Some(rate_limiter) = &mut self.rate_limiter {
+            rate_limiter.on_send(Instant::now());
+        }
         if let Some(end) = &self.options.tee {
             self.tee_buffer.extend_from_slice(value.unwrap_or_default());
             self.tee_buffer.extend_from_slice(end);
@@ -308,7 +349,7 @@ impl<'a> Sink<'a> {
 
     /// Fails if the transaction can no longer be committed, so that reading stops early.
     pub fn check(&self) -> anyhow::Result<()> {
-        if self.options.txn.is_some() && self.tracker.failed() > 0 {
+        if self.options.txn.is_some() && self.tracker.has_failed_transaction() {
             return Err(Failure::failed("not_stored", "a record was not stored").into());
         }
         Ok(())
@@ -320,8 +361,9 @@ impl<'a> Sink<'a> {
         // Race: check for pending records first. A record that fails between the two checks is then
         // seen by one of them.
         (self.options.txn.is_some()
-            && (self.tracker.settled_if_pending().is_some() || self.tracker.failed() > 0))
-            .then_some(CHECK_AFTER_MS)
+            && (self.tracker.settled_if_pending().is_some()
+                || self.tracker.has_failed_transaction()))
+        .then_some(CHECK_AFTER_MS)
     }
 
     fn commit(&mut self, shutdown: &ShutdownFd) -> anyhow::Result<()> {
@@ -329,6 +371,11 @@ impl<'a> Sink<'a> {
         // Reading a file is quick, so this is the wait that a user is likely to interrupt.
         let flushed = self.session.block_on(shutdown.run_until_requested(self.producer.flush()));
         flushed.ok_or_else(interrupted_in_flight)??;
+        self.commit_flushed()
+    }
+
+    /// Commits a transaction whose records have their delivery results.
+    pub fn commit_flushed(&mut self) -> anyhow::Result<()> {
         self.session.block_on(self.producer.commit())?;
         self.is_open = false;
         self.tracker.on_commit();
@@ -358,6 +405,9 @@ impl<'a> Sink<'a> {
         };
         let Err(error) = result else { return Ok(()) };
 
+        if self.options.follows() && !self.is_open {
+            return Err(error);
+        }
         let earlier = self.committed.message_suffix();
         // The commit may have succeeded, so the transaction must not be reported as aborted.
         if let Some(ClientError::Undecided { .. }) = error.downcast_ref() {
@@ -433,6 +483,11 @@ impl<'a> Sink<'a> {
         self.rate_limiter.is_some()
     }
 
+    /// Returns when `--rate` allows the next record.
+    pub fn next_due(&self) -> Option<Instant> {
+        self.rate_limiter.as_ref().map(|rate_limiter| rate_limiter.due)
+    }
+
     /// Returns whether to check for a signal before the next record. With `--rate` or after a
     /// commit, one buffer of input can take long to send.
     pub fn is_paced(&self) -> bool {
@@ -475,6 +530,30 @@ impl<'a> Sink<'a> {
     }
 }
 
+fn new_producer(
+    session: &Session,
+    options: &Options,
+    tracker: &DeliveryTracker,
+) -> anyhow::Result<Producer> {
+    let tracker = tracker.clone();
+    // The producer of `--follow` also writes the positions, to another topic.
+    let only_topic = if options.follows() { options.topic.clone() } else { None };
+    let on_delivery = move |delivery: &DeliveryReport| {
+        if only_topic.as_ref().is_none_or(|topic| *topic == delivery.tp().topic) {
+            tracker.on_delivery(delivery);
+        }
+    };
+    let Some(txn) = &options.txn else {
+        return Ok(session.block_on(async { Producer::new(&session.client, on_delivery) }));
+    };
+    match session.block_on(Producer::transactional(&session.client, &txn.id, on_delivery)) {
+        Err(error) if options.follows() => {
+            Err(anyhow::Error::from(error).context("cannot use transactions, which --follow needs"))
+        }
+        producer => Ok(producer?),
+    }
+}
+
 fn interrupted_in_flight() -> Failure {
     Failure::interrupted("interrupted before the end, with records still in flight")
 }
@@ -497,16 +576,20 @@ fn record_of<'r>(
     }
 }
 
-/// Returns the record's own headers, followed by those of `-H`.
-fn headers_of<'r>(options: &'r Options, parsed: &'r InputRecord<'_>) -> Cow<'r, [Header<'r>]> {
+/// Returns the record's own headers, followed by those of `-H` and the `extra` ones.
+fn headers_of<'r>(
+    options: &'r Options,
+    parsed: &'r InputRecord<'_>,
+    extra: &'r [Header<'r>],
+) -> Cow<'r, [Header<'r>]> {
     if parsed.headers.is_empty() && options.headers.is_empty() {
-        return Cow::Borrowed(&[]);
+        return Cow::Borrowed(extra);
     }
     let own =
         parsed.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
     let common =
         options.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
-    Cow::Owned(own.chain(common).collect())
+    Cow::Owned(own.chain(common).chain(extra.iter().copied()).collect())
 }
 
 #[cfg(test)]

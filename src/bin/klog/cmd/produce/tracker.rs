@@ -17,12 +17,14 @@ use serde_json::Value;
 use super::failed_file::{FailedFile, InputProgress};
 use super::options::Options;
 use super::origins::{LineRun, Origins};
+use super::recovery::{Recovery, RejectedRecords};
 use super::stdout::BackgroundStdout;
 use crate::error::{self, Failure};
 use crate::output::Output;
 
 /// The number of errors that are printed individually.
 const SHOWN_ERRORS_MAX: u64 = 20;
+const SKIP_HINT: &str = "to save such lines and continue, add --failed FILE";
 
 /// Shared by the thread that reads the input and the producer's delivery callback.
 #[derive(Clone)]
@@ -52,6 +54,9 @@ struct State {
     line: Vec<u8>,
     /// Set with `--txn`, where results are reported only when the transaction ends.
     transaction: Option<PendingTransaction>,
+    follows: bool,
+    /// The values of `stored` and `failed` after the latest commit.
+    committed: (u64, u64),
 }
 
 /// The output that waits for the end of a transaction.
@@ -60,6 +65,13 @@ struct PendingTransaction {
     report: Vec<u8>,
     /// The first failure. Later ones are its consequences.
     failure: Option<Failure>,
+    /// How `--follow` can get past that failure.
+    recovery: Recovery,
+    /// The lines for the `--failed` file, which would be written twice after an abort.
+    failed_lines: Vec<u8>,
+    /// The first reasons for those lines, and how many there are.
+    skipped: Vec<Failure>,
+    skipped_count: u64,
 }
 
 /// A tag bit for a record with an explicit partition. The `--failed` file keeps that partition for
@@ -84,7 +96,12 @@ impl DeliveryTracker {
         out: Output,
     ) -> anyhow::Result<DeliveryTracker> {
         let open = |path| {
-            FailedFile::open(path, &options.input).with_context(|| path.display().to_string())
+            let file = if options.follows() {
+                FailedFile::open_to_append(path)
+            } else {
+                FailedFile::open(path, &options.input)
+            };
+            file.with_context(|| path.display().to_string())
         };
         let state = State {
             settled: 0,
@@ -99,6 +116,8 @@ impl DeliveryTracker {
             timestamps: BTreeMap::new(),
             line: Vec::new(),
             transaction: options.txn.as_ref().map(|_| PendingTransaction::default()),
+            follows: options.follows(),
+            committed: (0, 0),
         };
         Ok(DeliveryTracker { state: Arc::new(Mutex::new(state)), sent: Arc::default(), out })
     }
@@ -142,6 +161,13 @@ impl DeliveryTracker {
                     ),
                 );
 
+                let has_file = state.file.is_some();
+                if let Some(pending) = &mut state.transaction
+                    && pending.failure.is_none()
+                {
+                    pending.recovery = Recovery::after(delivery, error, has_file);
+                }
+
                 let mut first = None;
                 let mut lacks_key = false;
                 let TopicPartition { topic, partition } = delivery.tp();
@@ -160,6 +186,8 @@ impl DeliveryTracker {
                 // A compacted topic rejects records without a key with this code.
                 if lacks_key && error.code() == Some(ErrorCode::InvalidRecord) {
                     failure = failure.hint("set keys with -K, -k or --key-field");
+                } else if state.follows && RejectedRecords::is_verdict(error) {
+                    failure = failure.hint(SKIP_HINT);
                 }
 
                 let count = delivery.records_count();
@@ -198,10 +226,9 @@ impl DeliveryTracker {
         let mut state = self.state();
         state.save_record(number, topic, record, &failure.message);
         let message = format!("{}: {}", state.origins.describe(number), failure.message);
-        state.report_failure(
+        state.report_rejection(
             self.out,
             Failure { hint: failure.hint, ..Failure::failed("not_stored", message) },
-            1,
         );
     }
 
@@ -223,16 +250,56 @@ impl DeliveryTracker {
         self.state().transaction.as_mut()?.failure.take()
     }
 
-    /// Prints the `--report` lines of a transaction that was committed.
+    /// Returns whether a failed record prevents the transaction's commit.
+    pub fn has_failed_transaction(&self) -> bool {
+        self.state().transaction.as_ref().is_some_and(|pending| pending.failure.is_some())
+    }
+
+    /// Returns how `--follow` can get past that record, if there is one.
+    pub fn recovery(&self) -> Option<Recovery> {
+        let state = self.state();
+        let pending = state.transaction.as_ref()?;
+        pending.failure.is_some().then(|| pending.recovery.clone())
+    }
+
+    /// Saves the transaction's rejected records, before its commit moves past them.
+    pub fn save_rejected(&self) -> Result<(), Failure> {
+        let state = &mut *self.state();
+        let (Some(pending), Some(file)) = (&state.transaction, &mut state.file) else {
+            return Ok(());
+        };
+        if pending.failed_lines.is_empty() {
+            return Ok(());
+        }
+        file.append_durably(&pending.failed_lines).map_err(unwritable)
+    }
+
+    /// Prints the `--report` lines and the rejections of a transaction that was committed.
     pub fn on_commit(&self) {
         let mut state = self.state();
-        let pending = match &mut state.transaction {
-            Some(pending) => std::mem::take(&mut pending.report),
-            None => Vec::new(),
-        };
+        let Some(pending) = state.transaction.take() else { return };
         if let Some((_, stdout)) = &state.report {
-            stdout.write(&pending);
+            stdout.write(&pending.report);
         }
+        for failure in pending.skipped {
+            state.report_failure(self.out, failure, 0);
+        }
+        state.failed += pending.skipped_count;
+        state.transaction = Some(PendingTransaction::default());
+        state.committed = (state.stored, state.failed);
+        if state.follows {
+            state.origins = Origins::default();
+        }
+    }
+
+    /// Forgets a transaction whose records will be sent again.
+    pub fn on_abort(&self) {
+        let mut state = self.state();
+        state.transaction = Some(PendingTransaction::default());
+        (state.stored, state.failed) = state.committed;
+        state.settled = self.sent.load(Ordering::Relaxed);
+        state.origins = Origins::default();
+        state.timestamps.clear();
     }
 
     /// Reports input that is not a valid record, and saves it unchanged.
@@ -249,10 +316,9 @@ impl DeliveryTracker {
             reason,
         );
         state.save_line();
-        state.report_failure(
+        state.report_rejection(
             self.out,
             Failure::failed("bad_input", format!("{}: {reason}", state.origins.describe(number))),
-            1,
         );
     }
 
@@ -288,9 +354,7 @@ impl DeliveryTracker {
     /// are then missing from it.
     pub fn finish(&self, progress: InputProgress) -> Result<(), Failure> {
         let Some(file) = self.state().file.take() else { return Ok(()) };
-        let backup = file.finish(progress).map_err(|error| {
-            Failure::failed("io", format!("cannot write the --failed file: {error}"))
-        })?;
+        let backup = file.finish(progress).map_err(unwritable)?;
         if let Some(backup) = backup {
             self.out.info(format!(
                 "kept the previous --failed file as {}: it may have been this run's input",
@@ -370,9 +434,28 @@ impl State {
     }
 
     fn save_line(&mut self) {
-        if let Some(file) = &mut self.file {
-            file.append(&self.line);
+        match (&mut self.file, &mut self.transaction) {
+            (Some(_), Some(pending)) => pending.failed_lines.extend_from_slice(&self.line),
+            (Some(file), None) => file.append(&self.line),
+            (None, _) => {}
         }
+    }
+
+    /// Reports a record that was not sent. A transaction survives that only with `--failed`.
+    fn report_rejection(&mut self, out: Output, mut failure: Failure) {
+        if let Some(pending) = &mut self.transaction
+            && self.file.is_some()
+        {
+            pending.skipped_count += 1;
+            if pending.skipped_count <= SHOWN_ERRORS_MAX {
+                pending.skipped.push(failure);
+            }
+            return;
+        }
+        if self.follows && failure.hint.is_none() {
+            failure = failure.hint(SKIP_HINT);
+        }
+        self.report_failure(out, failure, 1);
     }
 
     fn report_failure(&mut self, out: Output, failure: Failure, count: u64) {
@@ -403,4 +486,8 @@ impl State {
             _ => {}
         }
     }
+}
+
+fn unwritable(error: std::io::Error) -> Failure {
+    Failure::failed("io", format!("cannot write the --failed file: {error}"))
 }

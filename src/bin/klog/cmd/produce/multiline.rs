@@ -1,0 +1,176 @@
+//! Passes lines, or the groups of lines of `--multiline`, to the [`Sink`].
+
+use std::io;
+use std::time::Instant;
+
+use klog::client::Header;
+use klog::internal::records::input::{InputError, ParseStep, RecordParser};
+use klog::internal::tools::follow::{Flush, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE};
+use memchr::{memchr, memchr_iter};
+
+use super::origins::LineRun;
+use super::sink::Sink;
+use super::source::{FillResult, Source};
+use super::tracker::DeliveryTracker;
+use crate::output::Output;
+use crate::process::signals::ShutdownFd;
+
+/// Parses the records that a [`LineSplitter`] finds, and numbers them.
+pub struct TextFeeder<'a> {
+    splitter: &'a LineSplitter,
+    parser: RecordParser<'a>,
+    tracker: &'a DeliveryTracker,
+    shutdown: &'a ShutdownFd,
+    out: Output,
+    run: LineRun,
+    /// The number of the next line.
+    line: u64,
+    /// The number of the latest record.
+    pub records: u64,
+    pub bytes: u64,
+}
+
+impl<'a> TextFeeder<'a> {
+    pub fn new<'s: 'a>(
+        sink: &Sink<'s>,
+        tracker: &'a DeliveryTracker,
+        shutdown: &'a ShutdownFd,
+        records: u64,
+        out: Output,
+    ) -> TextFeeder<'a> {
+        let options = sink.options();
+        TextFeeder {
+            splitter: &options.splitter,
+            parser: RecordParser::new(&options.framing).with_schema(sink.table_schema()),
+            tracker,
+            shutdown,
+            out,
+            run: LineRun::starting_at(records + 1),
+            line: 1,
+            records,
+            bytes: 0,
+        }
+    }
+
+    /// Declares that the next text starts on this line.
+    pub fn start_at(&mut self, line: u64) {
+        self.line = line;
+        self.run = LineRun::at(self.records + 1, line);
+        self.tracker.start_run(self.run);
+    }
+
+    /// Sends the complete records in `input`, and returns their length. Stops at a signal, or if
+    /// `--rate` would delay a record past `deadline`.
+    pub fn feed(
+        &mut self,
+        sink: &mut Sink<'_>,
+        input: &[u8],
+        flush: Flush,
+        headers: &[Header<'_>],
+        deadline: Option<Instant>,
+    ) -> anyhow::Result<usize> {
+        let mut fed_len = 0;
+        while let Some(len) = self.splitter.record_len(&input[fed_len..], flush) {
+            if let Some(due) = sink.next_due() {
+                let is_late = deadline.is_some_and(|deadline| due > deadline);
+                if is_late || sink.pace(self.shutdown)? {
+                    break;
+                }
+            }
+            let text = self.splitter.text(&input[fed_len..fed_len + len]);
+            self.push(sink, &text, headers)?;
+            self.line += 1;
+            if self.splitter.first_line.is_some() {
+                self.line += memchr_iter(b'\n', &text).count() as u64;
+            }
+            fed_len += len;
+        }
+        self.bytes += fed_len as u64;
+        for warning in self.parser.warnings() {
+            self.out.info_once(warning.clone());
+        }
+        Ok(fed_len)
+    }
+
+    /// Sends the record in `text`, or each of its JSON documents.
+    #[inline]
+    fn push(
+        &mut self,
+        sink: &mut Sink<'_>,
+        mut text: &[u8],
+        headers: &[Header<'_>],
+    ) -> anyhow::Result<()> {
+        loop {
+            let number = self.records + 1;
+            if let Some(run) = self.run.break_at(number, self.line) {
+                self.run = run;
+                self.tracker.start_run(run);
+            }
+            let consumed = match self.parser.step_in_text(text, self.line) {
+                Ok(ParseStep::Record(parsed, consumed)) => {
+                    self.records = number;
+                    sink.push_with(&parsed, headers, &text[..consumed], number, self.shutdown)?;
+                    consumed
+                }
+                Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => consumed,
+                Ok(ParseStep::More) => text.len(),
+                Err(InputError { reason, consumed }) => {
+                    let consumed = consumed.unwrap_or(text.len());
+                    self.records = number;
+                    self.tracker.reject_input(number, &text[..consumed], &reason);
+                    consumed
+                }
+            };
+            text = &text[consumed..];
+            if text.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reads a source until its end, a signal, or the inner error.
+    pub fn read_source(
+        &mut self,
+        sink: &mut Sink<'_>,
+        source: &mut Source<'_>,
+    ) -> anyhow::Result<io::Result<FillResult>> {
+        self.start_at(1);
+        let mut idle_at = Instant::now();
+        loop {
+            sink.wait_for_reader(self.shutdown);
+            let held_len = source.bytes().len();
+            if held_len >= LINE_BYTES_MAX {
+                let reason = format!("line {} is longer than {} MiB", self.line, held_len >> 20);
+                return Ok(Err(io::Error::other(reason)));
+            }
+            let idle_ms = memchr(b'\n', source.bytes()).map(|_| millis_until(idle_at));
+            let wait_ms = idle_ms.into_iter().chain(sink.check_after_ms()).min();
+            let filled = source.fill(LINE_BYTES_MAX, wait_ms, || sink.send_now());
+            sink.check()?;
+
+            if source.bytes().len() > held_len {
+                idle_at = Instant::now() + MULTILINE_IDLE;
+            }
+            let flush = match filled {
+                Ok(FillResult::End) => Flush::All,
+                Ok(FillResult::More) if Instant::now() < idle_at => Flush::Nothing,
+                Ok(FillResult::More | FillResult::Interrupted) | Err(_) => Flush::Lines,
+            };
+            let fed_len = self.feed(sink, source.bytes(), flush, &[], None)?;
+            source.consume(fed_len);
+            match filled {
+                Ok(FillResult::More) => {}
+                Ok(FillResult::End) if !source.bytes().is_empty() => {
+                    return Ok(Ok(FillResult::Interrupted));
+                }
+                ended => return Ok(ended),
+            }
+        }
+    }
+}
+
+/// Returns the time until `at`, rounded up.
+pub fn millis_until(at: Instant) -> u64 {
+    let left = at.saturating_duration_since(Instant::now());
+    u64::try_from(left.as_micros().div_ceil(1000)).unwrap_or(u64::MAX)
+}

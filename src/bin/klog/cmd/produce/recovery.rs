@@ -1,0 +1,106 @@
+//! Decides whether `--follow` continues after a failed transaction.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use klog::client::{ClientError, DeliveryReport, ErrorCode, NewRecord};
+use klog::internal::tools::copy::progress::is_fenced;
+use klog::internal::tools::{ToolError, ToolErrorKind};
+
+use crate::error::Failure;
+
+/// How to get past a failure.
+#[derive(Clone, Default)]
+pub enum Recovery {
+    /// Another attempt would fail too.
+    #[default]
+    Stop,
+    /// Wait, and resume from the stored positions. The text is the cause.
+    Retry(String),
+    /// Resume at once, and save these records instead of sending them.
+    Skip(RejectedRecords),
+}
+
+impl Recovery {
+    /// Judges the first batch of a transaction that has failed.
+    pub fn after(delivery: &DeliveryReport, error: &ClientError, can_skip: bool) -> Recovery {
+        if !(can_skip && RejectedRecords::is_verdict(error)) {
+            return Recovery::of_client(error);
+        }
+        let mut rejected = RejectedRecords::default();
+        delivery.failed(|_, record| {
+            rejected.0.insert(hash_of(record), error.to_string());
+        });
+        if rejected.0.is_empty() { Recovery::Stop } else { Recovery::Skip(rejected) }
+    }
+
+    pub fn of(error: &anyhow::Error) -> Recovery {
+        if let Some(error) = error.downcast_ref() {
+            return Recovery::of_client(error);
+        }
+        match error.downcast_ref::<ToolError>().map(|error| &error.kind) {
+            Some(ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) => {
+                Recovery::of_client(cause)
+            }
+            Some(ToolErrorKind::Unreadable) => Recovery::Retry(error.to_string()),
+            _ => Recovery::Stop,
+        }
+    }
+
+    fn of_client(error: &ClientError) -> Recovery {
+        // The cluster has given up on the transaction or has forgotten an idle producer.
+        let is_outdated = matches!(
+            error.code(),
+            Some(
+                ErrorCode::InvalidTxnState
+                    | ErrorCode::TransactionAbortable
+                    | ErrorCode::InvalidProducerIdMapping
+                    | ErrorCode::UnknownProducerId
+                    | ErrorCode::OutOfOrderSequenceNumber
+            )
+        );
+        let is_undecided = matches!(error, ClientError::Undecided { .. });
+        if error.is_retriable() || is_fenced(error) || is_outdated || is_undecided {
+            Recovery::Retry(error.to_string())
+        } else {
+            Recovery::Stop
+        }
+    }
+}
+
+/// The records that a broker has rejected for what they are, by their hashes, with its reasons.
+#[derive(Clone, Default)]
+pub struct RejectedRecords(BTreeMap<u64, String>);
+
+impl RejectedRecords {
+    /// Returns whether an error concerns the records themselves.
+    pub fn is_verdict(error: &ClientError) -> bool {
+        matches!(
+            error.code(),
+            Some(
+                ErrorCode::MessageTooLarge
+                    | ErrorCode::RecordListTooLarge
+                    | ErrorCode::InvalidRecord
+                    | ErrorCode::InvalidTimestamp
+            )
+        )
+    }
+
+    pub fn extend(&mut self, more: RejectedRecords) {
+        self.0.extend(more.0);
+    }
+
+    #[inline]
+    pub fn find(&self, record: &NewRecord<'_>) -> Option<Failure> {
+        if self.0.is_empty() {
+            return None;
+        }
+        Some(Failure::failed("not_stored", self.0.get(&hash_of(record))?))
+    }
+}
+
+fn hash_of(record: &NewRecord<'_>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (record.key, record.value).hash(&mut hasher);
+    hasher.finish()
+}
