@@ -17,6 +17,10 @@ fn copy_and_redrive_reject_an_expression_that_edits() {
         "--jq del(.value.email) --on-error skip",
         "--jq .value|del(.email)",
         "--jq .+{value:1}",
+        "--jq pick(.value.user)",
+        "--jq {key,value:{id:.value.user.id}}",
+        "--jq .value+{email:null}",
+        "--jq [del(.value.email)]",
     ] {
         for command in [copy, "topic redrive t --to to -y"] {
             run_words(&node, &format!("{command} {flags}"), "")
@@ -25,8 +29,7 @@ fn copy_and_redrive_reject_an_expression_that_edits() {
     }
     assert_eq!(ok_words(&node, "consume to -e", ""), "");
 
-    let selecting =
-        [".", "select(.value.email)", "true", ".value.email", ".value.user", "{offset}"];
+    let selecting = [".", "select(.value.email)", "true", ".value.email", ".value.user"];
     for code in selecting.into_iter().chain(["false", "null", "empty"]) {
         ok_words(&node, &format!("{copy} --jq {code}"), "");
     }

@@ -22,6 +22,7 @@ mod on_call;
 mod optional_apis;
 mod parallel;
 mod partial_results;
+mod pipeline;
 mod pipelining;
 mod pipes;
 mod produce;

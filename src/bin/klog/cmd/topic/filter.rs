@@ -147,3 +147,21 @@ fn hash(args: &FilterArgs, range: OffsetRange, map: Option<&[Option<&str>]>) -> 
     }
     Some(SipHasher::new().hash(json!(parts).to_string().as_bytes()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hash_of_the_released_flags_is_unchanged() {
+        let pipeline = PipelineArgs {
+            grep: vec!["v:b".to_owned(), "k:a".to_owned()],
+            deserializer: vec!["int32".to_owned()],
+            ..PipelineArgs::default()
+        };
+        let args = FilterArgs { offset: vec!["@7".to_owned()], pipeline, jq: Some(".a".into()) };
+        let range = OffsetRange { from: Some(OffsetExpr::Time(7)), to: None };
+        let released = br#"["@7",[7,null],[["k:a","v:b"],["int32"]],".a"]"#;
+        assert_eq!(hash(&args, range, None), Some(SipHasher::new().hash(released)));
+    }
+}
