@@ -87,6 +87,7 @@ pub mod cluster {
     pub use crate::cluster::lifecycle::temporary::{
         follow_owner, follow_owner_as_service, temporary_clusters,
     };
+    pub use crate::cluster::lifecycle::traffic::{TrafficEvent, TrafficStatus};
     pub use crate::cluster::lifecycle::up::NODES_DEFAULT;
     pub use crate::cluster::monitor::catch_up::spread_leaders;
     pub use crate::cluster::monitor::status::{NodeStatus, Role, stranded};
@@ -654,6 +655,8 @@ pub mod registry {
 #[cfg(feature = "registry")]
 pub mod schema {
     pub use crate::schema::{AnomalyKind, Scalars, Schema, SchemaType};
+    #[cfg(feature = "cli")]
+    pub use crate::schema::{GenerateOptions, Generator};
 }
 
 pub mod security {

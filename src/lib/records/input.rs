@@ -10,6 +10,7 @@ pub(super) mod envelope;
 mod fields;
 mod format;
 mod header;
+mod lines;
 mod parser;
 pub(super) mod rows;
 mod table;
@@ -29,14 +30,14 @@ pub use format::InputFormat;
 pub use parser::RecordParser;
 
 const NOT_UTF8: &str =
-    "not valid UTF-8; convert the input, for example with 'iconv -f WINDOWS-1252 -t UTF-8'";
+    "not valid UTF-8; name the encoding, such as --encoding windows-1252 for a file from Excel";
 const UNMARKED_UTF16: &str =
-    "the input looks like UTF-16 without a byte order mark; convert it with iconv";
+    "the input looks like UTF-16 without a byte order mark; add --encoding utf-16le or utf-16be";
 
 /// How the input is split into records.
 #[derive(Debug)]
 pub enum Framing {
-    /// Lines of text. The first line decides whether they end in LF, CRLF or CR.
+    /// Lines of text that end in LF or CRLF, or all in CR.
     Lines {
         /// Ends the key within a line.
         key: Option<Delimiter>,
@@ -144,18 +145,43 @@ impl Warnings {
 }
 
 impl Framing {
-    /// Returns whether the input is text and should be decoded. Other input is read byte for byte.
+    /// Returns whether the input is text whose records have line numbers.
     pub fn is_text(&self) -> bool {
         !matches!(self, Framing::Delimited(_) | Framing::Whole | Framing::Format(_))
     }
 
+    /// Returns whether the input is decompressed and transcoded. Other input is read byte for byte.
+    pub fn is_decoded(&self) -> bool {
+        self.is_text() || matches!(self, Framing::Format(format) if format.with_crlf().is_some())
+    }
+
+    /// Returns whether records can have timestamps.
+    pub fn may_have_timestamps(&self) -> bool {
+        match self {
+            Framing::Lines { .. } | Framing::Delimited(_) | Framing::Whole => false,
+            Framing::JsonLines | Framing::Format(_) => true,
+            Framing::Json(fields) | Framing::Csv(fields) | Framing::Tsv(fields) => {
+                fields.timestamp.is_some()
+            }
+        }
+    }
+
+    /// Returns the index of the first line that this framing rejects as not UTF-8, and the reason.
+    /// The last character of `input` may be incomplete.
+    pub fn encoding_error(&self, input: &[u8]) -> Option<(usize, &'static str)> {
+        if !matches!(self, Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_)) {
+            return None;
+        }
+        let error = str::from_utf8(input).err().filter(|error| error.error_len().is_some())?;
+        Some((memchr::memchr_iter(b'\n', &input[..error.valid_up_to()]).count(), NOT_UTF8))
+    }
+
     /// Returns a warning if the input starts with a byte order mark that this framing keeps.
     pub fn encoding_warning(&self, start: &[u8]) -> Option<&'static str> {
-        (bom_len(start) > 0 && matches!(self, Framing::Delimited(_) | Framing::Format(_)))
-            .then_some(
-                "the input starts with a byte order mark, which becomes part of the first record; \
+        (bom_len(start) > 0 && !self.is_decoded() && !matches!(self, Framing::Whole)).then_some(
+            "the input starts with a byte order mark, which becomes part of the first record; \
              remove it with 'tail -c +4'",
-            )
+        )
     }
 }
 

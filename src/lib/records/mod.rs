@@ -3,6 +3,7 @@
 pub mod binary_headers;
 pub mod command_line;
 pub mod csv_output;
+mod dates;
 pub(crate) mod error;
 pub mod escape;
 pub mod filter;

@@ -149,5 +149,21 @@ pub struct InputRecord<'a> {
     pub headers: Vec<InputHeader<'a>>,
 }
 
+impl InputRecord<'_> {
+    /// Copies the parts that are borrowed.
+    pub fn into_owned(self) -> InputRecord<'static> {
+        let owned = |bytes: Cow<'_, [u8]>| Cow::Owned(bytes.into_owned());
+        let headers = self.headers.into_iter().map(|(name, value)| (owned(name), value.map(owned)));
+        InputRecord {
+            topic: self.topic.map(|topic| Cow::Owned(topic.into_owned())),
+            partition: self.partition,
+            timestamp: self.timestamp,
+            key: self.key.map(owned),
+            value: self.value.map(owned),
+            headers: headers.collect(),
+        }
+    }
+}
+
 /// A header's key and nullable value.
 pub type InputHeader<'a> = (Cow<'a, [u8]>, Option<Cow<'a, [u8]>>);

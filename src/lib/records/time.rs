@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned, civil};
 
+use super::dates::to_iso;
 use crate::types::WallMs;
 
 /// Numbers of this length are epoch seconds (1973 to 2286). As milliseconds they would fall in
@@ -25,18 +26,17 @@ pub fn now_ms() -> i64 {
 /// seconds or milliseconds, `now`, and durations relative to `now_ms` such as `-1h`. Local times
 /// are rejected if `TZ` names an unknown zone.
 pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
-    parse_time_in(text, now_ms, unknown_zone().is_none().then(TimeZone::system).as_ref())
+    parse_time_in(text, now_ms, local_zone())
 }
 
-/// Parses an absolute time in a record's data: a date, or epoch seconds or milliseconds with an
-/// optional fraction.
+/// Parses epoch seconds or milliseconds in a record's data, with an optional fraction.
 ///
 /// Numbers of other lengths are rejected. They are probably microseconds, or a spreadsheet's day
 /// count.
-pub(super) fn parse_record_time(text: &str) -> Option<i64> {
+pub(super) fn parse_epoch(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
-        return parse_record_date(text).filter(|ms| *ms >= 0);
+        return None;
     }
     let number: i64 = whole.parse().ok()?;
     let append_digit = |number, digit: u8| number * 10 + i64::from(digit - b'0');
@@ -48,14 +48,19 @@ pub(super) fn parse_record_time(text: &str) -> Option<i64> {
     }
 }
 
-/// Parses RFC 3339 or a local date with optional time.
+/// Parses an absolute date with an optional time.
 pub(super) fn parse_record_date(text: &str) -> Option<i64> {
-    static ZONE: LazyLock<Option<TimeZone>> =
-        LazyLock::new(|| unknown_zone().is_none().then(TimeZone::system));
-    if !text.starts_with(|first: char| first.is_ascii_digit()) {
+    if text == "now" || text.starts_with(['-', '+']) {
         return None;
     }
-    parse_time_in(text, 0, ZONE.as_ref())
+    parse_time_in(text, 0, local_zone())
+}
+
+/// Returns `None` if `TZ` names an unknown zone.
+pub(super) fn local_zone() -> Option<&'static TimeZone> {
+    static ZONE: LazyLock<Option<TimeZone>> =
+        LazyLock::new(|| unknown_zone().is_none().then(TimeZone::system));
+    ZONE.as_ref()
 }
 
 /// Returns an error message if `TZ` names an unknown zone. Falling back to UTC could delete the
@@ -141,10 +146,16 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
     }
     // `civil::DateTime` would ignore a zone in brackets.
     if text.contains('[') {
-        Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond())
-    } else {
-        date(text)
+        return Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond());
     }
+    date(text).or_else(|| {
+        let iso = to_iso(text, |readings| match readings {
+            [Some(day_first), Some(month_first)] if day_first != month_first => Ok(None),
+            [day_first, month_first] => Ok(day_first.or(month_first)),
+        });
+        let iso = iso.ok()?;
+        iso.parse::<Timestamp>().ok().map(|time| time.as_millisecond()).or_else(|| date(&iso))
+    })
 }
 
 /// Converts a record timestamp. Returns `None` for -1 and for values out of range.
@@ -205,6 +216,10 @@ mod tests {
             ("2023-11-14T22:13", Some(1_700_000_000_000 - 20_000)),
             ("2023-11-14T23:13:20[+01:00]", Some(1_700_000_000_000)),
             ("2023-11-14T22:13[Nowhere/Land]", None),
+            ("14.11.2023 22:13:20", Some(1_700_000_000_000)),
+            ("Tue, 14 Nov 2023 22:13:20 GMT", Some(1_700_000_000_000)),
+            ("2023-11-14 23:13:20 +0100 UTC", Some(1_700_000_000_000)),
+            ("2/3/2023", None),
             ("", None),
             ("-", None),
             ("--1h", None),

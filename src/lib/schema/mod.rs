@@ -8,6 +8,8 @@ mod avro;
 mod columns;
 mod comparison;
 mod error;
+#[cfg(feature = "cli")]
+mod generate;
 mod json;
 mod json_schema;
 mod protobuf;
@@ -23,6 +25,8 @@ pub use avro::container::ContainerReader;
 pub(crate) use avro::container::decode_container;
 pub use columns::{CellType, Column};
 pub use error::{Anomaly, AnomalyKind, DataError, Incompatibility, SchemaError};
+#[cfg(feature = "cli")]
+pub use generate::{GenerateOptions, Generator};
 pub(crate) use json::without_comments;
 
 /// The language of a schema.

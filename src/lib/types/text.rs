@@ -76,7 +76,7 @@ pub struct TextReader<R> {
     decoder: Decoder,
     state: DecoderState,
     decoded: Cursor<String>,
-    malformed_message: &'static str,
+    malformed_message: String,
 }
 
 #[derive(Clone, Copy)]
@@ -89,13 +89,22 @@ enum DecoderState {
 impl<R: Read> TextReader<R> {
     /// Wraps a reader. Malformed input fails with [`ErrorKind::InvalidData`] and
     /// `malformed_message`, once the text before it has been read.
-    pub fn new(reader: R, malformed_message: &'static str) -> TextReader<R> {
+    pub fn new(reader: R, malformed_message: &str) -> TextReader<R> {
+        TextReader::with_encoding(reader, UTF_8, malformed_message)
+    }
+
+    /// Like [`TextReader::new`], for text that is in `encoding` unless it has a byte order mark.
+    pub fn with_encoding(
+        reader: R,
+        encoding: &'static Encoding,
+        malformed_message: &str,
+    ) -> TextReader<R> {
         TextReader {
             reader,
-            decoder: UTF_8.new_decoder(),
+            decoder: encoding.new_decoder(),
             state: DecoderState::Open,
             decoded: Cursor::default(),
-            malformed_message,
+            malformed_message: malformed_message.to_owned(),
         }
     }
 }
@@ -111,7 +120,7 @@ impl<R: Read> Read for TextReader<R> {
                 DecoderState::Open => {}
                 DecoderState::Ended => return Ok(0),
                 DecoderState::Malformed => {
-                    return Err(io::Error::new(ErrorKind::InvalidData, self.malformed_message));
+                    return Err(io::Error::new(ErrorKind::InvalidData, &*self.malformed_message));
                 }
             }
             let count = self.reader.read(buffer)?;

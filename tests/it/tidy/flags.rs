@@ -30,6 +30,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("registry/server/", &["schema serve"]),
     ("records/input", &["produce"]),
     ("records/", &["consume"]),
+    ("schema/generate/", &["produce"]),
     ("tools/admin/acls.rs", &["acl add"]),
     ("tools/admin/lag.rs", &["mirror"]),
     ("tools/admin/listeners.rs", &["serve"]),

@@ -1,5 +1,5 @@
-//! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas, seed files
-//! and request faults.
+//! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas, seed files,
+//! traffic and request faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -32,6 +32,7 @@ pub struct Environment {
     pub(in crate::cluster) acls: Vec<AclEntry>,
     pub(in crate::cluster) schemas: Vec<SchemaEntry>,
     pub(in crate::cluster) seeds: Vec<Seed>,
+    pub(in crate::cluster) traffic: Vec<Seed>,
     pub(in crate::cluster) faults: Vec<FaultSpec>,
 }
 
@@ -57,10 +58,11 @@ struct ClusterFile {
     acls: Option<Vec<AclEntry>>,
     schemas: Option<Vec<SchemaEntry>>,
     seeds: Option<Vec<Seed>>,
+    traffic: Option<Vec<Seed>>,
     faults: Option<Vec<FaultSpec>>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
 enum Names {
     One(String),
@@ -101,13 +103,13 @@ pub struct SchemaEntry {
     pub compatibility: Option<String>,
 }
 
-/// The arguments of one `klog produce`.
-#[derive(Debug, Deserialize)]
+/// The arguments of one `klog produce`, which loads seed records or makes traffic.
+#[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct Seed {
     #[serde(deserialize_with = "topic_name")]
     pub topic: TopicName,
-    pub file: String,
+    pub file: Option<String>,
     input: Option<Input>,
     format: Option<String>,
     delimiter: Option<String>,
@@ -122,7 +124,24 @@ pub struct Seed {
     #[serde(default)]
     tombstones: bool,
     key_schema: Option<String>,
-    value_schema: Option<String>,
+    pub value_schema: Option<String>,
+    columns: Option<Names>,
+    encoding: Option<String>,
+    decimal_mark: Option<String>,
+    date_order: Option<String>,
+    time_zone: Option<String>,
+    map: Option<String>,
+    #[serde(default)]
+    generate: bool,
+    count: Option<String>,
+    seed: Option<String>,
+    keys: Option<String>,
+    rate: Option<String>,
+    speed: Option<String>,
+    #[serde(default)]
+    retime: bool,
+    #[serde(default)]
+    r#loop: bool,
     #[serde(default)]
     allow_expired: bool,
     #[serde(default)]
@@ -146,8 +165,8 @@ enum Input {
 }
 
 impl Environment {
-    /// Reads a complete `cluster.yaml`. Seeds imply their topics, schemas imply the registry, and
-    /// ACLs imply the authorizer.
+    /// Reads a complete `cluster.yaml`. Seeds and traffic imply their topics, schemas imply the
+    /// registry, and ACLs imply the authorizer.
     pub fn read(path: &Path) -> Result<(Description, Environment), ClusterError> {
         let text = config::text::read(path).map_err(io_error_at(path))?;
         Environment::parse(&text, path)
@@ -164,6 +183,7 @@ impl Environment {
             acls: file.acls.unwrap_or_default(),
             schemas: file.schemas.unwrap_or_default(),
             seeds: file.seeds.unwrap_or_default(),
+            traffic: file.traffic.unwrap_or_default(),
             faults: file.faults.unwrap_or_default(),
         };
         environment.validate()?;
@@ -174,7 +194,7 @@ impl Environment {
                 .entry(AUTHORIZER.to_owned())
                 .or_insert_with(|| "StandardAuthorizer".to_owned());
         }
-        for seed in &mut environment.seeds {
+        for seed in environment.seeds.iter_mut().chain(&mut environment.traffic) {
             seed.has_retention = topics.iter().any(|topic| {
                 topic.name == seed.topic.as_str() && topic.configs.contains_key("retention.ms")
             });
@@ -219,8 +239,26 @@ impl Environment {
             fault.check_topic().map_err(|reason| format!("faults[{index}]: {reason}"))?;
         }
 
+        for (key, seeds) in [("seeds", &self.seeds), ("traffic", &self.traffic)] {
+            let lacks_source = |seed: &Seed| {
+                seed.file.is_none() && !(seed.generate && seed.value_schema.is_some())
+            };
+            if let Some(index) = seeds.iter().position(lacks_source) {
+                return Err(format!(
+                    "{key}[{index}]: add a 'file', or 'generate: true' and a 'value-schema'"
+                ));
+            }
+        }
+        let is_endless = |seed: &Seed| (seed.generate || seed.r#loop) && seed.count.is_none();
+        if let Some(index) = self.seeds.iter().position(is_endless) {
+            return Err(format!(
+                "seeds[{index}] would never end: add a 'count', or move it to 'traffic'"
+            ));
+        }
+
+        let seed_files = self.seeds.iter().chain(&self.traffic).flat_map(|seed| &seed.file);
         let schema_files = self.schemas.iter().map(|schema| &schema.file);
-        for file in schema_files.chain(self.seeds.iter().map(|seed| &seed.file)) {
+        for file in schema_files.chain(seed_files) {
             let path = self.directory().join(file);
             path.metadata().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         }
@@ -299,6 +337,25 @@ impl SchemaEntry {
 }
 
 impl Seed {
+    /// Returns the same entry for a process whose working directory is not `directory`.
+    pub fn in_directory(&self, directory: &Path) -> Seed {
+        let absolute = |file: &str| directory.join(file).to_string_lossy().into_owned();
+        // A schema is a subject, or `[bare:]FILE[#MESSAGE]`.
+        let schema = |selector: &String| {
+            let name = selector.trim_start_matches("bare:");
+            let prefix = &selector[..selector.len() - name.len()];
+            let file = name.rsplit_once('#').map_or(name, |(file, _)| file);
+            let is_file = directory.join(file).is_file();
+            if is_file { format!("{prefix}{}", absolute(name)) } else { selector.clone() }
+        };
+        Seed {
+            file: self.file.as_deref().map(absolute),
+            key_schema: self.key_schema.as_ref().map(schema),
+            value_schema: self.value_schema.as_ref().map(schema),
+            ..self.clone()
+        }
+    }
+
     pub fn arguments(&self) -> Vec<String> {
         let (input, source) = match self.input.unwrap_or_else(|| self.default_input()) {
             Input::Lines => (None, "lines"),
@@ -311,14 +368,17 @@ impl Seed {
 
         let mut args = vec!["produce"];
         args.extend(input);
-        if self.tombstones {
-            args.push("--null");
-        }
-        if self.allow_ambiguous {
-            args.push("--allow-ambiguous");
-        }
-        if self.keep_partitions {
-            args.push("--keep-partitions");
+        for (flag, is_set) in [
+            ("--null", self.tombstones),
+            ("--allow-ambiguous", self.allow_ambiguous),
+            ("--keep-partitions", self.keep_partitions),
+            ("--generate", self.generate),
+            ("--retime", self.retime),
+            ("--loop", self.r#loop),
+        ] {
+            if is_set {
+                args.push(flag);
+            }
         }
         if self.allow_expired {
             args.push("--allow-expired");
@@ -327,7 +387,7 @@ impl Seed {
         }
 
         let flags = [
-            (source, std::slice::from_ref(&self.file)),
+            (source, self.file.as_slice()),
             ("format", self.format.as_slice()),
             ("delimiter", self.delimiter.as_slice()),
             ("key", self.key.as_slice()),
@@ -340,6 +400,17 @@ impl Seed {
             ("partitioner", self.partitioner.as_slice()),
             ("key-schema", self.key_schema.as_slice()),
             ("value-schema", self.value_schema.as_slice()),
+            ("columns", names(&self.columns)),
+            ("encoding", self.encoding.as_slice()),
+            ("decimal-mark", self.decimal_mark.as_slice()),
+            ("date-order", self.date_order.as_slice()),
+            ("time-zone", self.time_zone.as_slice()),
+            ("map", self.map.as_slice()),
+            ("count", self.count.as_slice()),
+            ("seed", self.seed.as_slice()),
+            ("keys", self.keys.as_slice()),
+            ("rate", self.rate.as_slice()),
+            ("speed", self.speed.as_slice()),
         ];
         command_line(&args, &flags, &[self.topic.to_string()])
     }
@@ -348,7 +419,8 @@ impl Seed {
         if self.format.is_some() || self.delimiter.is_some() || self.key_delimiter.is_some() {
             return Input::Lines;
         }
-        match self.file.to_ascii_lowercase().trim_end_matches(".gz").rsplit('.').next() {
+        let file = self.file.as_deref().unwrap_or_default();
+        match file.to_ascii_lowercase().trim_end_matches(".gz").rsplit('.').next() {
             Some("json" | "jsonl" | "ndjson") => Input::Json,
             Some("csv") => Input::Csv,
             Some("tsv") => Input::Tsv,

@@ -11,4 +11,5 @@ pub(super) mod restore;
 pub(crate) mod services;
 pub(super) mod start;
 pub(crate) mod temporary;
+pub(crate) mod traffic;
 pub(crate) mod up;

@@ -199,7 +199,9 @@ impl Provisioner<'_> {
     /// Writes the seed records of one topic.
     pub async fn seed_topic(&self, topic: &TopicName) -> Result<(), ClusterError> {
         for seed in self.environment.seeds.iter().filter(|seed| seed.topic == *topic) {
-            let context = format!("cannot seed topic '{topic}' from {}", seed.file);
+            let source = seed.file.as_ref().or(seed.value_schema.as_ref());
+            let source = source.map_or("", String::as_str);
+            let context = format!("cannot seed topic '{topic}' from {source}");
             self.klog(&context, seed.arguments()).await?;
         }
         Ok(())

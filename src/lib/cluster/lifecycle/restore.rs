@@ -259,6 +259,9 @@ impl Cluster {
             let services = Vec::from_iter(self.state.options.services.keys().copied());
             started = self.start_services(&services, program).await;
         }
+        if started.is_ok() {
+            started = self.resume_traffic(program).await;
+        }
         deletion.await.unwrap_or_default();
         prepared.and(started)
     }

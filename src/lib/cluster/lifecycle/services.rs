@@ -194,7 +194,7 @@ impl Home {
             .map(|record| record.address.port())
     }
 
-    fn inode(&self) -> u64 {
+    pub(super) fn inode(&self) -> u64 {
         self.dir().metadata().map_or(0, |metadata| metadata.ino())
     }
 
@@ -237,7 +237,9 @@ impl Home {
         processes
     }
 
+    /// Kills all services, and the traffic.
     pub(in crate::cluster) fn kill_services(&self) {
+        self.stop_traffic();
         let processes = self.mark_for_shutdown(&Service::ALL, DesiredState::Stopped);
         start::kill(&processes);
     }
@@ -263,8 +265,9 @@ impl Cluster {
         start::kill(&processes);
     }
 
-    /// Stops all services, then all nodes.
+    /// Stops the traffic and all services, then all nodes.
     pub async fn down(&mut self) -> Result<Vec<crate::cluster::Stopped>, ClusterError> {
+        self.home.stop_traffic();
         self.stop_services(&Service::ALL).await;
         let stopped = self.stop(&self.state.ids()).await?;
         self.clear_request_faults()?;

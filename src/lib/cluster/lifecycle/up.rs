@@ -158,6 +158,15 @@ impl Plan {
             Box::pin(provisioner.run()).await?;
         }
         Box::pin(cluster.declare_request_faults(environment)).await?;
+        if self.replaces_configs || !environment.traffic.is_empty() {
+            Box::pin(cluster.replace_traffic(environment, &self.program, &mut undo)).await?;
+        } else {
+            // A producer reads the credentials and the registry's URL only at its start.
+            if before.is_some_and(|before| before.options != cluster.state.options) {
+                self.home.stop_traffic();
+            }
+            Box::pin(cluster.resume_traffic(&self.program)).await?;
+        }
         self.home.save_definition(self, environment)?;
         undo.disarm();
 

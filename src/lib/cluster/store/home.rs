@@ -49,6 +49,7 @@ const LOCK: &str = "lock";
 const OPTIONS: &str = "options.json";
 pub const GRANTS: &str = "grants";
 pub const SEEDING: &str = "seeding";
+pub const TRAFFIC: &str = "traffic.json";
 pub const DEFINITION: &str = "definition.json";
 pub const SCHEMA_IDS: &str = "schema-ids";
 const NAME_LEN_MAX: usize = 64;
@@ -598,7 +599,12 @@ pub fn random_secret() -> io::Result<String> {
 fn is_cluster_file(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
-    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION, SCHEMA_IDS].contains(&name)
+    let producer = name.strip_prefix("traffic-").and_then(|name| name.split_once('.'));
+    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION, SCHEMA_IDS, TRAFFIC]
+        .contains(&name)
+        || producer.is_some_and(|(index, extension)| {
+            index.parse::<usize>().is_ok() && ["out", "log"].contains(&extension)
+        })
         || Service::owns_file(name)
         || crate::broker::fault::store::owns_file(name)
         || node_id.is_some_and(|id| id.parse::<i32>().is_ok())

@@ -127,6 +127,18 @@ pub fn spawn_service(
     spawn_detached(program, args, &environment, output, &[])
 }
 
+/// Starts a klog client that ends with the cluster, like a service.
+pub fn spawn_client(
+    program: &Path,
+    home: &Home,
+    state: &ClusterState,
+    args: &[OsString],
+    output: [&Path; 2],
+) -> io::Result<Process> {
+    let environment = with_markers(client_environment(home), SERVICE_OF, home.dir(), state);
+    spawn_detached(program, args, &environment, output, &[])
+}
+
 fn spawn_detached(
     program: &Path,
     args: &[OsString],

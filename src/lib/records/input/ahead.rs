@@ -69,7 +69,9 @@ impl<'f> RecordParser<'f> {
             | DocumentSplitter::Sequence
             | DocumentSplitter::BeforeElement) => state,
         };
-        Some(Lookahead { parser: self.clone(), state })
+        let mut parser = self.clone();
+        parser.timestamps.forbid_inference();
+        Some(Lookahead { parser, state })
     }
 
     /// Like [`RecordParser::step`] for `input[position..]`, but takes the record from `ahead` if it

@@ -1,8 +1,7 @@
-//! A single-pass parser for envelopes as `klog consume -J` writes them: compact, one per line, with
-//! the fields in order.
+//! A single-pass parser for envelopes as klog, kcat and Python write them: one per line, with the
+//! fields in any order and at most one space after a colon or a comma.
 //!
-//! Any field may be absent. All other input, valid or not, is left to the general parser, which
-//! also reports the errors.
+//! All other input, valid or not, is left to the general parser, which also reports the errors.
 
 use std::borrow::Cow;
 
@@ -27,79 +26,117 @@ pub(super) struct CanonicalLine<'a> {
 /// Parses the first line of `input`. A string value is unescaped into `buffer`.
 #[inline]
 pub(super) fn parse<'a>(input: &'a [u8], buffer: &mut Vec<u8>) -> Option<CanonicalLine<'a>> {
-    let mut fields = Fields { rest: input, separator: b'{' };
+    let mut fields = Fields { rest: input.strip_prefix(b"{")? };
     let mut record = InputRecord::default();
     let mut buffered_len = None;
-    if fields.enter(b"\"topic\":") {
-        record.topic = Some(Cow::Borrowed(str::from_utf8(fields.plain_string()?).ok()?));
-    }
-    if fields.enter(b"\"partition\":") {
-        record.partition = Some(fields.integer()?.try_into().ok()?);
-    }
-    if fields.enter(b"\"offset\":") {
-        fields.integer()?;
-    }
-
-    if fields.enter(b"\"timestamp\":") {
-        record.timestamp = Some(fields.integer()?);
-    }
-    if fields.enter(b"\"timestamp_type\":") && !fields.accept(b"\"CreateTime\"") {
-        fields.plain_string()?;
-    }
-    if fields.enter(b"\"leader_epoch\":") && !fields.accept(b"null") {
-        fields.integer()?;
-    }
-    if fields.enter(b"\"key\":") && !fields.accept(b"null") {
-        record.key = match fields.plain_string() {
-            Some(key) => Some(Cow::Borrowed(key)),
-            None => json::content(fields.any_value()?).ok()?,
-        };
-    }
-
-    if fields.enter(b"\"value\":") {
-        match unescape(fields.rest, buffer) {
-            Some((len, rest)) => {
-                buffered_len = Some(len);
-                fields.rest = rest;
-            }
-            None => record.value = json::content(fields.any_value()?).ok()?,
+    // One bit for each field so far.
+    let mut seen = 0_u16;
+    loop {
+        let field = fields.name()?;
+        if seen & field.bit() != 0 {
+            return None;
         }
+        seen |= field.bit();
+        fields.accept(b" ");
+        match field {
+            Field::Topic => {
+                record.topic = Some(Cow::Borrowed(str::from_utf8(fields.plain_string()?).ok()?));
+            }
+            Field::Partition => record.partition = Some(fields.integer()?.try_into().ok()?),
+            Field::Timestamp => record.timestamp = Some(fields.integer()?),
+            Field::Key if !fields.accept(b"null") => {
+                record.key = match fields.plain_string() {
+                    Some(key) => Some(Cow::Borrowed(key)),
+                    None => json::content(fields.any_value()?).ok()?,
+                };
+            }
+            Field::Value => match unescape(fields.rest, buffer) {
+                Some((len, rest)) => {
+                    buffered_len = Some(len);
+                    fields.rest = rest;
+                }
+                None => record.value = json::content(fields.any_value()?).ok()?,
+            },
+            Field::Headers if !fields.accept(b"[]") => {
+                envelope::read_headers(&mut record.headers, fields.any_value()?).ok()?;
+            }
+            Field::TimestampType | Field::KcatTimestampType
+                if !fields.accept(b"\"CreateTime\"") =>
+            {
+                fields.plain_string()?;
+            }
+            Field::Offset | Field::LeaderEpoch | Field::Broker if !fields.accept(b"null") => {
+                fields.integer()?;
+            }
+            Field::KeySchemaId | Field::ValueSchemaId => _ = fields.integer()?,
+            _ => {}
+        }
+        if !fields.accept(b",") {
+            break;
+        }
+        fields.accept(b" ");
     }
-
-    if fields.enter(b"\"headers\":") && !fields.accept(b"[]") {
-        envelope::read_headers(&mut record.headers, fields.any_value()?).ok()?;
-    }
-    if fields.separator != b',' || !(fields.accept(b"}\n") || fields.accept(b"}\r\n")) {
+    if !(fields.accept(b"}\n") || fields.accept(b"}\r\n")) {
         return None;
     }
 
     let line = &input[..input.len() - fields.rest.len()];
-    if !line.is_ascii() {
+    // kcat writes binary data into strings unchanged.
+    if seen & Field::KcatTimestampType.bit() == 0 && !line.is_ascii() {
         str::from_utf8(line).ok()?;
     }
     Some(CanonicalLine { record, buffered_len, consumed: line.len() })
 }
 
+#[derive(Clone, Copy)]
+enum Field {
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    TimestampType,
+    KcatTimestampType,
+    LeaderEpoch,
+    Broker,
+    Key,
+    Value,
+    Headers,
+    KeySchemaId,
+    ValueSchemaId,
+}
+
+impl Field {
+    fn bit(self) -> u16 {
+        1 << self as u16
+    }
+}
+
 /// A cursor over the fields of an object. A method that fails consumes nothing.
 struct Fields<'a> {
     rest: &'a [u8],
-    /// The byte that must precede the next field.
-    separator: u8,
 }
 
 impl<'a> Fields<'a> {
-    /// Moves to the value of the next field, if it has this name.
+    /// Moves past the name of the next field and its colon.
     #[inline(always)]
-    fn enter<const N: usize>(&mut self, name: &[u8; N]) -> bool {
-        let found = match self.rest {
-            [first, rest @ ..] => *first == self.separator && rest.first_chunk() == Some(name),
-            [] => false,
-        };
-        if found {
-            self.rest = &self.rest[1 + N..];
-            self.separator = b',';
-        }
-        found
+    fn name(&mut self) -> Option<Field> {
+        Some(match *self.rest.get(1)? {
+            b't' if self.accept(b"\"topic\":") => Field::Topic,
+            b't' if self.accept(b"\"timestamp\":") || self.accept(b"\"ts\":") => Field::Timestamp,
+            b't' if self.accept(b"\"timestamp_type\":") => Field::TimestampType,
+            b't' if self.accept(b"\"tstype\":") => Field::KcatTimestampType,
+            b'p' if self.accept(b"\"partition\":") => Field::Partition,
+            b'p' if self.accept(b"\"payload\":") => Field::Value,
+            b'o' if self.accept(b"\"offset\":") => Field::Offset,
+            b'l' if self.accept(b"\"leader_epoch\":") => Field::LeaderEpoch,
+            b'b' if self.accept(b"\"broker\":") => Field::Broker,
+            b'k' if self.accept(b"\"key\":") => Field::Key,
+            b'k' if self.accept(b"\"key_schema_id\":") => Field::KeySchemaId,
+            b'v' if self.accept(b"\"value\":") => Field::Value,
+            b'v' if self.accept(b"\"value_schema_id\":") => Field::ValueSchemaId,
+            b'h' if self.accept(b"\"headers\":") => Field::Headers,
+            _ => return None,
+        })
     }
 
     #[inline(always)]
@@ -138,12 +175,13 @@ impl<'a> Fields<'a> {
         Some(content)
     }
 
-    /// Reads the text of any value that has no whitespace between its tokens.
+    /// Reads the text of any value that starts here and has no line break.
     #[inline(always)]
     fn any_value(&mut self) -> Option<&'a [u8]> {
         let mut scanner = Scanner::new(self.rest);
         scanner.skip_value(1).ok()?;
-        if scanner.has_whitespace {
+        let text = &self.rest[..scanner.at];
+        if scanner.has_whitespace && (json::is_whitespace(text[0]) || text.contains(&b'\n')) {
             return None;
         }
         self.rest.split_off(..scanner.at)
@@ -151,7 +189,7 @@ impl<'a> Fields<'a> {
 }
 
 /// Decodes the string at the start of `input` into the start of `out`. Returns its length and the
-/// input after it. Returns `None` unless it is a valid string without `\u` escapes.
+/// input after it. Returns `None` unless it is a valid string.
 ///
 /// JSON inside a string has an escape every few bytes. So the escapes of a block are found at once,
 /// and the text between them is moved with fixed-size copies, whose excess is overwritten by the
@@ -160,7 +198,7 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
     let [b'"', content @ ..] = input else { return None };
     let mut rest = content;
     let mut len = 0;
-    loop {
+    'blocks: loop {
         let mut padded;
         let source: &[u8; WINDOW_LEN] = match rest.first_chunk() {
             Some(source) => source,
@@ -191,6 +229,12 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
                 pair if pair == *b"\\\"" || pair == *b"\\\\" => {
                     specials &= specials.wrapping_sub(1)
                 }
+                [b'\\', b'u'] => {
+                    let (character, after) = escaped_char(&rest[from..])?;
+                    len += to + character.encode_utf8(&mut target[to..]).len();
+                    rest = after;
+                    continue 'blocks;
+                }
                 [b'\\', letter] => target[to] = escaped_byte(letter)?,
                 [b'"', _] => return Some((len + to, &rest[from + 1..])),
                 _ => return None,
@@ -203,6 +247,18 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
         rest = &rest[read..];
         len += read - removed;
     }
+}
+
+/// Decodes one `\u` escape, or a surrogate pair. Also returns the text after it.
+fn escaped_char(text: &[u8]) -> Option<(char, &[u8])> {
+    let unit = |at: usize| {
+        let digits = text.get(at..at + 6)?.strip_prefix(b"\\u")?;
+        let append =
+            |unit: u16, digit: &u8| Some(unit << 4 | char::from(*digit).to_digit(16)? as u16);
+        digits.iter().try_fold(0, append)
+    };
+    let character = char::decode_utf16([0, 6].into_iter().map_while(unit)).next()?.ok()?;
+    Some((character, &text[6 * character.len_utf16()..]))
 }
 
 fn escaped_byte(letter: u8) -> Option<u8> {
@@ -254,7 +310,7 @@ mod tests {
         };
         record.value = record.value.or(buffered_len.map(|len| Cow::Borrowed(&buffer[..len])));
         let expected = match DocumentSplitter::default().step(input, false, 1) {
-            Ok(Frame::Document { json, is_compact: true, consumed }) => {
+            Ok(Frame::Document { json, consumed, .. }) if !json.contains(&b'\n') => {
                 Some((envelope::parse(json), consumed))
             }
             _ => None,
@@ -318,9 +374,16 @@ mod tests {
 
     #[test]
     fn agrees_on_every_single_byte_change() {
-        let line = br#"{"topic":"t","partition":2147483647,"offset":10,"timestamp":999999999999999999,"key":[1],"value":"a\"\\\n"}"#;
-        let line = [&line[..], b"\r\n"].concat();
-        assert!(is_accepted(&line));
+        let klog = r#"{"topic":"t","partition":2147483647,"offset":10,"timestamp":999999999999999999,"key":[1],"value":"a\"\\\n"}"#;
+        let kcat = r#"{"tstype":"create","ts":1,"broker":1,"headers":["h",null],"key":"\u0000","payload":"\u0001\""}"#;
+        let python = r#"{"value": "\u00e9 \ud83e\udeb5\n", "key": {"a": [1, 2]}}"#;
+        for line in [klog, kcat, python] {
+            check_single_byte_changes(&[line.as_bytes(), b"\r\n"].concat());
+        }
+    }
+
+    fn check_single_byte_changes(line: &[u8]) {
+        assert!(is_accepted(line));
         for at in 0..line.len() {
             is_accepted(&line[at..]);
             for byte in (0..=u8::MAX).map(Some).chain([None]) {

@@ -6,10 +6,13 @@
 mod dates;
 mod numbers;
 
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use super::excerpt;
 use crate::records::ToolError;
+use crate::records::dates::{Readings, readings, split, time_of_day};
+use crate::records::time::{local_zone, parse_epoch, parse_record_date};
 use crate::schema::{CellType, Column};
 
 /// The decimal separator of numbers.
@@ -58,7 +61,9 @@ impl CellLocale {
 pub struct TableSchema {
     /// The fields of the schema.
     pub columns: Vec<Column>,
-    /// The spelling of cells.
+    /// The names of the columns, if the input has no header.
+    pub names: Option<Vec<String>>,
+    /// The spelling of cells, and of the timestamp field of any input.
     pub locale: CellLocale,
     /// Whether to accept a header that looks like data, and TSV quotes that seem to join rows.
     pub allows_ambiguous: bool,
@@ -83,11 +88,7 @@ impl CellConverter {
                 locale.decimal_mark.map(|mark| mark as usize),
                 default,
             ),
-            date_order: Convention::new(
-                ["--date-order dmy", "--date-order mdy"],
-                locale.date_order.map(|order| order as usize),
-                None,
-            ),
+            date_order: Convention::of_dates(locale),
             time_zone: locale.time_zone.clone(),
         }
     }
@@ -101,7 +102,7 @@ impl CellConverter {
             | CellType::Timestamp
             | CellType::LocalTimestamp
             | CellType::TimestampText => {
-                self.date_order.observe(&dates::readings(dates::split(cell).0));
+                self.date_order.observe(&readings(split(cell).0));
             }
             CellType::Time | CellType::Other => {}
         }
@@ -121,15 +122,62 @@ impl CellConverter {
             CellType::Number => {
                 self.decimal_mark.choose(numbers::readings(text), !text.contains(','))
             }
-            CellType::Time => Ok(dates::time_of_day(text)),
+            CellType::Time => Ok(time_of_day(text)),
             _ => dates::convert(text, cell_type, &mut self.date_order, self.time_zone.as_ref()),
         };
         converted.map_err(|reason| format!("'{}' {reason}", excerpt(text.as_bytes())))
     }
 }
 
-/// The value of a cell under each of two conventions, if it is valid under that one.
-type Readings = [Option<String>; 2];
+/// Reads the timestamp field of one file.
+#[derive(Clone)]
+pub(super) struct TimestampReader {
+    date_order: Convention,
+    /// `None` is the local zone.
+    time_zone: Option<TimeZone>,
+}
+
+impl TimestampReader {
+    pub fn new(locale: &CellLocale) -> TimestampReader {
+        TimestampReader {
+            date_order: Convention::of_dates(locale),
+            time_zone: locale.time_zone.clone(),
+        }
+    }
+
+    /// Makes dates fail if they depend on earlier ones, or could decide later ones.
+    pub fn forbid_inference(&mut self) {
+        self.date_order.may_infer = false;
+    }
+
+    /// Notes the date order that a later row reveals.
+    pub fn observe(&mut self, cell: &[u8]) {
+        if let Ok(cell) = str::from_utf8(cell) {
+            self.date_order.observe(&readings(split(cell.trim()).0));
+        }
+    }
+
+    /// Returns epoch milliseconds. An error completes a sentence that starts with the text.
+    pub fn read(&mut self, text: &str) -> Result<i64, String> {
+        const NOT_A_TIME: &str = "is not a date, or epoch seconds or milliseconds";
+        let ms = if text.parse::<f64>().is_ok() {
+            parse_epoch(text)
+        } else if let Ok(time) = text.parse::<Timestamp>() {
+            Some(time.as_millisecond())
+        } else if text.contains('[') {
+            parse_record_date(text)
+        } else {
+            let zone = self.time_zone.as_ref().or_else(|| local_zone());
+            let iso = dates::convert(text, CellType::Timestamp, &mut self.date_order, zone)?;
+            iso.and_then(|iso| iso.parse::<Timestamp>().ok()).map(|time| time.as_millisecond())
+        };
+        match ms {
+            None => Err(NOT_A_TIME.to_owned()),
+            Some(..0) => Err("is before 1970".to_owned()),
+            Some(ms) => Ok(ms),
+        }
+    }
+}
 
 /// Tracks which of two conventions a file follows. Each is an index into [`Readings`].
 #[derive(Clone)]
@@ -142,11 +190,17 @@ struct Convention {
     is_seen: [bool; 2],
     /// The convention under which an ambiguous cell was read.
     relied_on: Option<usize>,
+    may_infer: bool,
 }
 
 impl Convention {
     fn new(flags: [&'static str; 2], given: Option<usize>, default: Option<usize>) -> Convention {
-        Convention { flags, given, default, is_seen: [false; 2], relied_on: None }
+        Convention { flags, given, default, is_seen: [false; 2], relied_on: None, may_infer: true }
+    }
+
+    fn of_dates(locale: &CellLocale) -> Convention {
+        let given = locale.date_order.map(|order| order as usize);
+        Convention::new(["--date-order dmy", "--date-order mdy"], given, None)
     }
 
     fn observe(&mut self, readings: &Readings) {
@@ -169,6 +223,7 @@ impl Convention {
                 return Err(format!("does not match {}", self.flags[given]));
             }
             (Some(given), _) => given,
+            (None, _) if !self.may_infer => return Err("depends on other rows".to_owned()),
             (None, Some(only)) if self.relied_on.is_some_and(|earlier| earlier != only) => {
                 let flag = self.flags[only];
                 let earlier = self.flags[1 - only];

@@ -71,6 +71,8 @@ pub struct InputDecoder<'a> {
     layers_left: usize,
     is_transforming: bool,
     is_avro: bool,
+    /// The encoding of text without a byte order mark, until the decoder for it is in place.
+    text_encoding: Option<&'static encoding_rs::Encoding>,
 }
 
 impl<'a> InputDecoder<'a> {
@@ -82,6 +84,7 @@ impl<'a> InputDecoder<'a> {
             layers_left: if detect { LAYERS_MAX } else { 0 },
             is_transforming: false,
             is_avro: false,
+            text_encoding: None,
         }
     }
 
@@ -89,6 +92,12 @@ impl<'a> InputDecoder<'a> {
     pub(crate) fn is_plain(start: &[u8]) -> bool {
         let mut decoder = InputDecoder::new(Box::new(start), true);
         decoder.detect_layer().is_ok() && !decoder.is_transforming
+    }
+
+    /// Converts text from `encoding` to UTF-8, unless a byte order mark names another one. Call it
+    /// before the first read.
+    pub fn set_text_encoding(&mut self, encoding: &'static encoding_rs::Encoding) {
+        self.text_encoding = Some(encoding);
     }
 
     /// Returns whether the input is decompressed or transcoded. If so, the decoder reads ahead.
@@ -137,6 +146,9 @@ impl<'a> InputDecoder<'a> {
         } else {
             self.layers_left = 0;
         }
+        if self.layers_left == 0 && !magic.is_empty() {
+            self.text_encoding = None;
+        }
         let skipped_len = match encoding {
             Encoding::AvroContainer => magic.len(),
             // UTF-8 bypasses the text decoder, because records may hold any bytes.
@@ -168,6 +180,12 @@ impl Read for InputDecoder<'_> {
         let mut read = || {
             while self.layers_left > 0 {
                 self.detect_layer()?;
+            }
+            if let Some(encoding) = self.text_encoding.take() {
+                let bytes = std::mem::replace(&mut self.reader, Box::new(io::empty()));
+                let message = format!("it is not valid {}; check --encoding", encoding.name());
+                self.reader = Box::new(TextReader::with_encoding(bytes, encoding, &message));
+                self.is_transforming = true;
             }
             self.reader.read(buffer)
         };

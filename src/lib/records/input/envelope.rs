@@ -48,6 +48,11 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
             b"control" if matches!(value, b"true" | b"false") => is_control = value == b"true",
             b"tstype" => is_kcat = true,
             b"offset" | b"Offset" | b"timestamp_type" | b"leader_epoch" | b"broker" => {}
+            // kcat has decoded the data to JSON.
+            b"key_schema_id" | b"value_schema_id" => {}
+            b"key_error" | b"payload_error" => {
+                return Err(format!("kcat could not decode this record: {}", excerpt(value)));
+            }
             // Added by --failed. An object is the error report of a command run with --json, which
             // must not become a tombstone.
             b"file" | b"line" | b"error" if !value.starts_with(b"{") => {}

@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 
+use super::cells::TimestampReader;
 use super::{NOT_UTF8, Warnings, excerpt};
 use crate::records::json;
 use crate::records::record::InputRecord;
-use crate::records::time::parse_record_time;
 
 /// Which fields to copy into the record. Each is a path such as `customer.id`, or a column name.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +27,7 @@ impl FieldMapping {
     pub(super) fn record<'a>(
         &'a self,
         document: &'a [u8],
+        timestamps: &mut TimestampReader,
         warnings: &mut Warnings,
     ) -> Result<InputRecord<'a>, String> {
         str::from_utf8(document).map_err(|_| NOT_UTF8)?;
@@ -45,12 +46,10 @@ impl FieldMapping {
 
         if let Some(path) = &self.timestamp {
             let value = required("--timestamp-field", path)?;
-            let ms = json::content(value)?
-                .and_then(|text| parse_record_time(str::from_utf8(&text).ok()?.trim()));
-            let expected =
-                "expected RFC 3339, YYYY-MM-DD [hh:mm:ss], or epoch seconds or milliseconds";
-            record.timestamp = Some(ms.ok_or_else(|| {
-                format!("invalid timestamp {} in field '{path}': {expected}", excerpt(value))
+            let text = json::content(value)?.unwrap_or(Cow::Borrowed(value));
+            let ms = timestamps.read(String::from_utf8_lossy(&text).trim());
+            record.timestamp = Some(ms.map_err(|reason| {
+                format!("the timestamp {} in field '{path}' {reason}", excerpt(value))
             })?);
         }
 

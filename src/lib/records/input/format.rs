@@ -25,12 +25,14 @@ pub struct InputFormat {
     pieces: Vec<Piece>,
     /// The record terminator, if it cannot occur inside a record. It is not part of `pieces`.
     end: Option<Delimiter>,
+    /// See [`InputFormat::with_crlf`].
+    with_crlf: Option<Box<InputFormat>>,
 }
 
 /// The longest prefix of a field that an error message quotes.
 const SHOWN_BYTES_MAX: usize = 100;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Piece {
     Literal(Vec<u8>),
     Text(Field, Coding),
@@ -88,13 +90,23 @@ impl InputFormat {
         let invalid = |what: String| {
             ToolError::invalid(format!("{what} in input format '{text}'")).hint(GRAMMAR)
         };
-        let mut pieces = pieces(text).map_err(invalid)?;
+        let pieces = pieces(text).map_err(invalid)?;
         check(&pieces, true).map_err(invalid)?;
+        let with_crlf = crlf_pieces(&pieces).map(|pieces| Box::new(InputFormat::new(pieces)));
+        Ok(InputFormat { with_crlf, ..InputFormat::new(pieces) })
+    }
+
+    fn new(mut pieces: Vec<Piece>) -> InputFormat {
         let end = end_of(&pieces).and_then(Delimiter::new);
         if end.is_some() {
             pieces.pop();
         }
-        Ok(InputFormat { pieces, end })
+        InputFormat { pieces, end, with_crlf: None }
+    }
+
+    /// If the format describes lines of text, returns the same format for lines that end in CRLF.
+    pub(super) fn with_crlf(&self) -> Option<&InputFormat> {
+        self.with_crlf.as_deref()
     }
 
     /// Parses the first record of `input`.
@@ -139,15 +151,38 @@ fn end_of(pieces: &[Piece]) -> Option<&[u8]> {
     let (Piece::Literal(end), before) = pieces.split_last()? else { return None };
     let is_without = |piece: &Piece| match piece {
         Piece::Literal(text) => !text.iter().any(|byte| end.contains(byte)),
+        other => is_unsized(other),
+    };
+    before.iter().all(is_without).then_some(end.as_slice())
+}
+
+/// Replaces each LF with CRLF. Returns `None` if the format has sizes or a CR, or no LF.
+fn crlf_pieces(pieces: &[Piece]) -> Option<Vec<Piece>> {
+    let has = |byte: u8| {
+        pieces.iter().any(|piece| matches!(piece, Piece::Literal(text) if text.contains(&byte)))
+    };
+    if !has(b'\n') || has(b'\r') || !pieces.iter().all(is_unsized) {
+        return None;
+    }
+    let mut pieces = pieces.to_vec();
+    for piece in &mut pieces {
+        if let Piece::Literal(text) = piece {
+            *text = Vec::from_iter(text.split(|byte| *byte == b'\n')).join(&b"\r\n"[..]);
+        }
+    }
+    Some(pieces)
+}
+
+fn is_unsized(piece: &Piece) -> bool {
+    match piece {
         Piece::Text(_, coding) => !matches!(coding, Coding::Fixed(_)),
         Piece::Number(Number::Partition | Number::Offset | Number::Timestamp, binary) => {
             *binary == Binary::No
         }
-        Piece::HeaderList => true,
+        Piece::Literal(_) | Piece::HeaderList => true,
         Piece::Number(Number::KeyLen | Number::ValueLen | Number::HeadersCount, _)
         | Piece::Headers(_) => false,
-    };
-    before.iter().all(is_without).then_some(end.as_slice())
+    }
 }
 
 /// Strips an incomplete trailing `literal` from the last record. If the literal contains a newline,
@@ -666,6 +701,14 @@ mod tests {
     }
 
     #[test]
+    fn lines_may_end_in_crlf_unless_fields_have_sizes() {
+        check_all(r"%k:%v\n", b"a:1\nb:\r\n\xef\xbb\xbfc:3\r", &["a=1", "b=", "c=3"]);
+        check_all(r#""%k","%v"\n"#, b"\"a\",\"1\"\r\n\"b\",\"2\"\r\n", &["a=1", "b=2"]);
+        check_all(r"%k\n%v\n", b"a\r\n1\r\n", &["a=1"]);
+        check_all(r"%V %v\n", b"2 a\r\n", &["a\r"]);
+    }
+
+    #[test]
     fn sizes() {
         check_all(r"%R%s", b"\0\0\0\x03a\nb\0\0\0\0\xff\xff\xff\xff", &["a\nb", "", "~"]);
         check_all(r"%K{big16}%V{little16}%k%v", b"\0\x01\x02\0abc", &["a=bc"]);
@@ -743,7 +786,6 @@ mod tests {
             (r"%k %v\n", "k", "unexpected end"),
             (r"%R%s", "\0\0\0\x09abc", "unexpected end"),
             (r"[%v]\n", "[x", "unexpected end"),
-            (r#""%k","%v"\n"#, "\"a\",\"1\"\r\n\"b\",\"2\"\r\n", "unexpected end"),
             (r"%k\n%v\n", "k\n", "unexpected end"),
             (r"%H %h{%k,}", "3 a,", "unexpected end"),
             (r"%V %v\n", "-7 \n", "invalid size"),

@@ -6,11 +6,12 @@ use std::ops::Range;
 
 use csv::ByteRecord;
 
-use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len};
+use super::cells::TableSchema;
+use super::rows::{CELLS_MAX, RowReader, cell_spans, filled_width, padding_len};
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
+use crate::records::dates::{readings, split, time_of_day};
 use crate::schema::{CellType, Column};
 use crate::types::OrderBy as _;
-use crate::types::text::bom_len;
 
 /// The number of non-blank rows that detection examines.
 const SAMPLE_ROWS: usize = 20;
@@ -36,7 +37,7 @@ impl Header {
         input: &[u8],
         at_end: bool,
         delimiters: &[u8],
-        allows_ambiguous: bool,
+        schema: &TableSchema,
         warnings: &mut Warnings,
     ) -> Result<Option<Header>, String> {
         // Excel's way to declare the delimiter.
@@ -50,6 +51,9 @@ impl Header {
             .iter()
             .map(|delimiter| Sample::read(&input[start..], at_end, *delimiter))
             .collect();
+        if let Some(names) = &schema.names {
+            return Header::given(names, &samples, input, start, at_end);
+        }
         let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
@@ -62,11 +66,13 @@ impl Header {
         let mut row = ByteRecord::new();
         RowReader::new(&input[start..][span.clone()], true, sample.delimiter).read(&mut row);
 
+        if index == 0 && !schema.allows_ambiguous {
+            sample.check_first_row_is_no_data()?;
+        }
         let names = column_names(&row)?;
-        check_header_row(&samples, index, &row, &names, allows_ambiguous, warnings)?;
+        check_header_row(&samples, index, &row, &names, warnings);
 
-        let is_padded = names.len() > 1
-            && row.iter().take(names.len()).skip(1).all(|cell| cell.starts_with(b" "));
+        let is_padded = is_padded(&input[start..][span.clone()], &row, sample.delimiter);
         if is_padded {
             warnings.add(
                 "the header has a space after each delimiter, so that space is removed from other \
@@ -79,6 +85,43 @@ impl Header {
             names,
             consumed: start + span.end,
             is_padded,
+            row,
+        }))
+    }
+
+    /// Returns the header for input that has none. Its rows follow `start`.
+    fn given(
+        names: &[String],
+        samples: &[Sample],
+        input: &[u8],
+        start: usize,
+        at_end: bool,
+    ) -> Result<Option<Header>, String> {
+        let fits = |row: &ByteRecord| (filled_width(row)..=row.len()).contains(&names.len());
+        let fitting_count = |sample: &Sample| sample.rows.iter().filter(|row| fits(row)).count();
+        let best = samples.iter().min_by_key(|sample| Reverse(fitting_count(sample)));
+        let Some(sample) = best.filter(|sample| fitting_count(sample) > 0) else {
+            let first_rows = samples.iter().filter_map(|sample| sample.rows.first());
+            let is_complete = at_end || samples.iter().all(|sample| !sample.rows.is_empty());
+            return match first_rows.map(ByteRecord::len).max() {
+                Some(width) if is_complete => Err(format!(
+                    "--columns names {} columns, but the first row has {width}",
+                    names.len()
+                )),
+                None if at_end && samples.iter().any(|sample| sample.has_unclosed_quote) => {
+                    Err("a quote in the first row is not closed".to_owned())
+                }
+                Some(_) | None => Ok(None),
+            };
+        };
+
+        let row: ByteRecord = names.iter().collect();
+        let first = &input[start..][sample.spans[0].clone()];
+        Ok(Some(Header {
+            delimiter: sample.delimiter,
+            names: column_names(&row)?,
+            consumed: start,
+            is_padded: is_padded(first, &sample.rows[0], sample.delimiter),
             row,
         }))
     }
@@ -174,7 +217,7 @@ impl Header {
     }
 
     pub fn is_repeated_by(&self, row: &ByteRecord) -> bool {
-        row.iter().map(without_mark).eq(&self.row)
+        row.iter().map(<[u8]>::trim_ascii).eq(self.row.iter().map(<[u8]>::trim_ascii))
     }
 }
 
@@ -236,6 +279,33 @@ impl Sample {
             |row: &ByteRecord| row.len() == first.len() && filled_width(row) <= filled_width(first);
         self.rows.len() == SAMPLE_ROWS
             || (filled_width(first) > 1 && !is_comment(first) && self.rows.iter().all(fits))
+    }
+
+    /// Fails if a cell of the first row has a type, or resembles most cells below it as `u1` does
+    /// `u2`.
+    fn check_first_row_is_no_data(&self) -> Result<(), String> {
+        let Some((first, below)) = self.rows.split_first() else { return Ok(()) };
+        // The header of a concatenated file may follow a byte order mark.
+        let repeats_first = |row: &ByteRecord| {
+            row[0].ends_with(&first[0]) && row.iter().skip(1).eq(first.iter().skip(1))
+        };
+        let below = Vec::from_iter(below.iter().filter(|row| !repeats_first(row)));
+        let recurs = |(index, cell): (usize, &[u8])| {
+            let skeleton = skeleton_of(cell);
+            let is_alike = |cell: &[u8]| skeleton_of(cell) == skeleton;
+            let count = below.iter().filter(|row| row.get(index).is_some_and(is_alike)).count();
+            !cell.trim_ascii().is_empty() && count * 2 > below.len()
+        };
+        let is_json = first.as_slice().starts_with(b"{") || first.as_slice().starts_with(b"[{");
+        if is_json || !(first.iter().any(has_type) || first.iter().enumerate().any(recurs)) {
+            return Ok(());
+        }
+        let cells = Vec::from_iter(first.iter().map(<[u8]>::trim_ascii));
+        Err(format!(
+            "the first row, '{}', looks like data; name the columns with --columns, or use it as \
+             the header with --allow-ambiguous",
+            excerpt(&cells.join(&b", "[..]))
+        ))
     }
 
     /// Ranks delimiters by the number of rows as wide as the header, then by that width.
@@ -326,16 +396,14 @@ fn choose_sample<'a>(
     break_tie(rivals, warnings).map(Some)
 }
 
-/// Warns if `row`, the non-blank row at `index`, may not be the header. Fails if it looks like
-/// data.
+/// Warns if `row`, the non-blank row at `index`, may not be the header.
 fn check_header_row(
     samples: &[Sample],
     index: usize,
     row: &ByteRecord,
     names: &[String],
-    allows_ambiguous: bool,
     warnings: &mut Warnings,
-) -> Result<(), String> {
+) {
     let shown = excerpt(names.join(", ").as_bytes());
     if index > 0 {
         warnings.add(&format!(
@@ -349,15 +417,17 @@ fn check_header_row(
             "the first row, '{shown}', is used as the header; if it is a title, add a blank \
              line below it"
         ));
-    } else if has_number(row) && !allows_ambiguous {
-        return Err(format!(
-            "the first row, '{shown}', looks like data; add a row of column names above it, or \
-             use it as the header with --allow-ambiguous"
-        ));
     } else if names.len() == 1 && shown.contains([',', ';']) {
         warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
     }
-    Ok(())
+}
+
+/// Returns whether a space follows each delimiter of `row`, which was read from `text`.
+fn is_padded(text: &[u8], row: &ByteRecord, delimiter: u8) -> bool {
+    let text = &text[padding_len(text)..];
+    let width = filled_width(row);
+    let mut spans = cell_spans(text, row, delimiter).take(width).skip(1);
+    width > 1 && spans.all(|span| text.get(span.start) == Some(&b' '))
 }
 
 /// Chooses among delimiters that split the header and the rows equally well. Fails if nothing
@@ -405,6 +475,26 @@ fn has_number(row: &ByteRecord) -> bool {
     row.iter().any(is_number)
 }
 
+/// Returns whether a cell is a number, a boolean, a date, a time, a UUID, a URL or an email address.
+fn has_type(cell: &[u8]) -> bool {
+    let text = str::from_utf8(cell).unwrap_or_default().trim();
+    let is_address = !text.contains(' ')
+        && (text.contains("://") || text.rfind('.') > text.find('@') && text.find('@') > Some(0));
+    is_number(cell)
+        || is_address
+        || ["true", "false"].iter().any(|word| text.eq_ignore_ascii_case(word))
+        || readings(split(text).0) != [None, None]
+        || time_of_day(text).is_some()
+        || text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+}
+
+/// Replaces each run of digits with one zero.
+fn skeleton_of(cell: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::from_iter(cell.iter().map(|c| if c.is_ascii_digit() { b'0' } else { *c }));
+    bytes.dedup_by(|byte, before| *byte == b'0' && *before == b'0');
+    bytes
+}
+
 fn is_number(cell: &[u8]) -> bool {
     cell.iter().any(u8::is_ascii_digit) && cell.iter().all(|byte| b"0123456789+-., ".contains(byte))
 }
@@ -437,13 +527,4 @@ fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
         names.push(name);
     }
     Ok(names)
-}
-
-/// Removes the byte order mark and the quotes that the first header cell of a concatenated file may
-/// have.
-fn without_mark(cell: &[u8]) -> &[u8] {
-    match cell.split_at(bom_len(cell)) {
-        ([], _) => cell,
-        (_, [b'"', name @ .., b'"'] | name) => name,
-    }
 }

@@ -2,25 +2,25 @@
 
 use std::borrow::Cow;
 
-use memchr::{memchr, memchr_iter};
+use memchr::memchr;
 
 use super::canonical::{self, CanonicalLine};
-use super::cells::TableSchema;
+use super::cells::{CellLocale, TableSchema, TimestampReader};
 use super::documents::{DocumentSplitter, Frame};
 use super::header::Header;
+use super::lines::{LineEnding, LineRules};
 use super::rows::padding_len;
 use super::table::TableParser;
 use super::{
-    Delimiter, FieldMapping, Framing, InputError, ParseStep, UNMARKED_UTF16, Warnings, envelope,
-    piece, split_key,
+    Delimiter, FieldMapping, Framing, InputError, InputFormat, ParseStep, UNMARKED_UTF16, Warnings,
+    envelope, piece, split_key,
 };
 use crate::records::json;
 use crate::records::record::InputRecord;
+use crate::types::text::bom_len;
 
 /// The maximum size of a JSON document or a CSV row in the input.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
-/// CR is a line ending only if this many bytes, or all of the input, contain no LF.
-const CR_DETECTION_BYTES: usize = 64 << 10;
 /// These timestamps fall in early 1970 as milliseconds, and in 2001 or later as seconds.
 const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
 
@@ -29,6 +29,8 @@ const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
 pub struct RecordParser<'f> {
     pub(super) framing: &'f Framing,
     /// `None` until the first line is complete.
+    line_rules: Option<LineRules>,
+    /// The same for a table.
     line_ending: Option<LineEnding>,
     /// The line on which the unconsumed input starts. Counted only for JSON and CSV.
     pub(super) line: u64,
@@ -39,13 +41,7 @@ pub struct RecordParser<'f> {
     /// `None` until the header is found.
     pub(super) table: Option<TableParser>,
     schema: TableSchema,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum LineEnding {
-    Lf,
-    CrLf,
-    Cr,
+    pub(super) timestamps: TimestampReader,
 }
 
 impl<'f> RecordParser<'f> {
@@ -53,6 +49,7 @@ impl<'f> RecordParser<'f> {
     pub fn new(framing: &'f Framing) -> RecordParser<'f> {
         RecordParser {
             framing,
+            line_rules: None,
             line_ending: None,
             line: 1,
             warnings: Warnings::default(),
@@ -61,13 +58,23 @@ impl<'f> RecordParser<'f> {
             unescaped: Vec::new(),
             table: None,
             schema: TableSchema::default(),
+            timestamps: TimestampReader::new(&CellLocale::default()),
         }
     }
 
     /// Matches the header of a table to the schema's fields, and converts the spelling of its
     /// numbers and dates.
     pub fn with_schema(self, schema: TableSchema) -> RecordParser<'f> {
-        RecordParser { schema, ..self }
+        RecordParser { timestamps: TimestampReader::new(&schema.locale), schema, ..self }
+    }
+
+    /// Returns the record for one JSON document, with the metadata that `fields` names.
+    pub fn map_document<'a>(
+        &mut self,
+        fields: &'a FieldMapping,
+        json: &'a [u8],
+    ) -> Result<InputRecord<'a>, String> {
+        fields.record(json, &mut self.timestamps, &mut self.warnings)
     }
 
     /// Declares that each line is a record of an Avro container file. Fails if the framing would
@@ -95,21 +102,20 @@ impl<'f> RecordParser<'f> {
     ) -> Result<ParseStep<'a>, InputError> {
         match self.framing {
             Framing::Lines { key } => {
-                let ending = match self.line_ending {
-                    Some(ending) => Some(ending),
-                    None => self.inspect_first_line(input, at_end),
+                let Some(rules) = self.line_rules(input, at_end)? else {
+                    return Ok(ParseStep::More);
                 };
-                let Some(ending) = ending else { return Ok(ParseStep::More) };
-                let Some((line, consumed)) =
-                    piece(&Delimiter::Byte(ending.last_byte()), input, at_end)
+                let Some((mut line, consumed)) =
+                    piece(&Delimiter::Byte(rules.ending.last_byte()), input, at_end)
                 else {
                     return Ok(ParseStep::More);
                 };
-                let line = if ending == LineEnding::CrLf {
-                    line.strip_suffix(b"\r").unwrap_or(line)
-                } else {
-                    line
-                };
+                if let len @ 1.. = mark_len(rules, line) {
+                    return Ok(ParseStep::Padding(len));
+                }
+                if rules.ends_in_cr(line, consumed)? {
+                    line = &line[..line.len() - 1];
+                }
                 Ok(ParseStep::Record(split_key(key.as_ref(), line), consumed))
             }
             Framing::Delimited(delimited) => Ok(delimited.step(input, at_end)),
@@ -119,7 +125,7 @@ impl<'f> RecordParser<'f> {
                 input.len(),
             )),
             Framing::Format(format) => {
-                let step = format.step(input, at_end);
+                let step = self.step_format(format, input, at_end);
                 if let Ok(ParseStep::Record(record, _)) = &step
                     && record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))
                 {
@@ -181,10 +187,42 @@ impl<'f> RecordParser<'f> {
         &self.warnings.0
     }
 
+    /// Returns `Ok(None)` until the first line is complete.
+    #[inline(always)]
+    fn line_rules(&mut self, input: &[u8], at_end: bool) -> Result<Option<LineRules>, InputError> {
+        if self.line_rules.is_none() {
+            self.inspect_first_line(input, at_end)?;
+        }
+        Ok(self.line_rules)
+    }
+
+    /// Reads a record with a format. If the format describes lines, they may end in CRLF.
+    fn step_format<'a>(
+        &mut self,
+        format: &InputFormat,
+        input: &'a [u8],
+        at_end: bool,
+    ) -> Result<ParseStep<'a>, InputError> {
+        let Some(with_crlf) = format.with_crlf() else { return format.step(input, at_end) };
+        let Some((line, consumed)) = piece(&Delimiter::Byte(b'\n'), input, at_end) else {
+            return Ok(ParseStep::More);
+        };
+        let Some(rules) = self.line_rules(input, at_end)? else { return Ok(ParseStep::More) };
+        if let len @ 1.. = mark_len(rules, line) {
+            return Ok(ParseStep::Padding(len));
+        }
+        let ends_in_cr = rules.ends_in_cr(line, consumed)?;
+        if ends_in_cr { with_crlf.step(input, at_end) } else { format.step(input, at_end) }
+    }
+
     #[cold]
-    fn inspect_first_line(&mut self, input: &[u8], at_end: bool) -> Option<LineEnding> {
-        let ending = LineEnding::detect(input, at_end)?;
-        self.line_ending = Some(ending);
+    fn inspect_first_line(&mut self, input: &[u8], at_end: bool) -> Result<(), InputError> {
+        self.line_rules = LineRules::detect(input, at_end)?;
+        let (Some(LineRules { ending, .. }), Framing::Lines { .. }) =
+            (self.line_rules, self.framing)
+        else {
+            return Ok(());
+        };
         if ending == LineEnding::Cr {
             self.warnings.add(
                 r"the input has no LF, so it is split at each CR; use -D '\n' to prevent this",
@@ -207,7 +245,7 @@ impl<'f> RecordParser<'f> {
             }
             _ => {}
         }
-        Some(ending)
+        Ok(())
     }
 
     fn step_envelope<'a>(
@@ -255,7 +293,9 @@ impl<'f> RecordParser<'f> {
                     json = &self.compacted;
                 }
                 let record = match fields {
-                    Some(fields) => fields.record(json, &mut self.warnings).map(Some),
+                    Some(fields) => {
+                        fields.record(json, &mut self.timestamps, &mut self.warnings).map(Some)
+                    }
                     None => envelope::parse(json),
                 };
                 let Some(record) =
@@ -288,11 +328,10 @@ impl<'f> RecordParser<'f> {
         self.line_ending = self.line_ending.or_else(|| LineEnding::detect(input, at_end));
         let Some(ending) = self.line_ending else { return Ok(ParseStep::More) };
         let step = match &mut self.table {
-            Some(table) => table.step(input, at_end, &mut self.warnings),
+            Some(table) => table.step(input, at_end, &mut self.timestamps, &mut self.warnings),
             table @ None => {
-                let allows_ambiguous = self.schema.allows_ambiguous;
                 let header =
-                    Header::detect(input, at_end, delimiters, allows_ambiguous, &mut self.warnings)
+                    Header::detect(input, at_end, delimiters, &self.schema, &mut self.warnings)
                         .map_err(InputError::fatal)?;
                 let Some(mut header) = header else { return Ok(ParseStep::More) };
                 let types =
@@ -300,9 +339,11 @@ impl<'f> RecordParser<'f> {
                 let fields = header.resolve(fields).map_err(InputError::fatal)?;
                 let step = ParseStep::Padding(header.consumed);
                 let rows = &input[header.consumed..];
-                table
-                    .insert(TableParser::new(header, fields, types, &self.schema))
-                    .preview(rows, at_end);
+                table.insert(TableParser::new(header, fields, types, &self.schema)).preview(
+                    rows,
+                    at_end,
+                    &mut self.timestamps,
+                );
                 Ok(step)
             }
         };
@@ -311,34 +352,10 @@ impl<'f> RecordParser<'f> {
     }
 }
 
-impl LineEnding {
-    /// Returns the ending of the first line, or `None` if more input is needed.
-    fn detect(input: &[u8], at_end: bool) -> Option<LineEnding> {
-        let start = &input[..input.len().min(CR_DETECTION_BYTES)];
-        // Other control characters indicate binary data.
-        let has_only_cr = start.contains(&b'\r')
-            && start.iter().all(|byte| matches!(byte, b'\r' | b'\t' | b' '..));
-        match memchr(b'\n', input) {
-            Some(at) if input[..at].ends_with(b"\r") => Some(LineEnding::CrLf),
-            _ if has_only_cr && (at_end || input.len() > start.len()) => Some(LineEnding::Cr),
-            Some(_) => Some(LineEnding::Lf),
-            None => at_end.then_some(LineEnding::Lf),
-        }
-    }
-
-    #[inline]
-    fn last_byte(self) -> u8 {
-        if self == LineEnding::Cr { b'\r' } else { b'\n' }
-    }
-
-    fn count(self, text: &[u8]) -> u64 {
-        match text {
-            [] => 0,
-            [byte] => u64::from(*byte == self.last_byte()),
-            // For short text, searching is faster than the iterator's `count`.
-            _ => memchr_iter(self.last_byte(), text).fold(0, |count, _| count + 1),
-        }
-    }
+/// Returns the length of the byte order mark that a line of concatenated files may start with.
+#[inline(always)]
+fn mark_len(rules: LineRules, line: &[u8]) -> usize {
+    if rules.is_text && line.first() == Some(&0xef) { bom_len(line) } else { 0 }
 }
 
 fn consumed(step: &Result<ParseStep<'_>, InputError>) -> usize {
@@ -368,10 +385,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_decides_the_line_ending() {
+    fn line_endings_and_marks_are_removed_from_text_only() {
         let lines = Framing::Lines { key: Delimiter::new(b":") };
         check(&lines, "a:1\r\nb:\r\nc\nd\r", &["a=1", "b=", "c", "d"]);
-        check(&lines, "a\nb\r\n", &["a", "b\r"]);
+        check(&lines, "a\nb\r\n", &["a", "b"]);
+        check(&lines, "a:1\n\u{feff}b:2\n\u{feff}", &["a=1", "b=2"]);
+        check(&lines, "a\n\0\r\n", &["a", "\0\r"]);
         check(&lines, "a\rb\r", &["a", "b"]);
         check(&lines, "a\rb\n", &["a\rb"]);
         check(&lines, "\x08\rbinary", &["\x08\rbinary"]);

@@ -1,9 +1,9 @@
-//! Splits CSV text into rows and cells, by the rules of the `csv` crate. Unlike its reader, this
-//! keeps no state between rows and does not copy the input, so several threads can start anywhere
-//! in one buffer.
+//! Splits CSV text into rows and cells, by the rules of the `csv` crate, except that spaces may
+//! precede a quoted cell. Unlike its reader, this keeps no state between rows and does not copy the
+//! input, so several threads can start anywhere in one buffer.
 
 use csv::ByteRecord;
-use memchr::{memchr, memchr3};
+use memchr::{memchr, memchr_iter, memchr3};
 
 use crate::records::swar::{bytes_below, len_before, splat};
 use crate::types::text::bom_len;
@@ -58,6 +58,9 @@ pub(super) fn read_row(
 
     loop {
         let mut quoted = Vec::new();
+        if rest.first() == Some(&b' ') {
+            rest = &rest[indent_len(rest, at_end, delimiter)?..];
+        }
         if let [b'"', inner @ ..] = rest {
             let Some(after) = unquote(inner, &mut quoted) else {
                 row.push_field(&quoted);
@@ -82,6 +85,44 @@ pub(super) fn read_row(
             None => return at_end.then_some(input.len()),
         }
     }
+}
+
+/// Returns the number of spaces before a quoted cell, or 0 if `text` starts with another kind of
+/// cell. Returns `None` if more input is needed.
+fn indent_len(text: &[u8], at_end: bool, delimiter: u8) -> Option<usize> {
+    let len = text.iter().take_while(|byte| **byte == b' ').count();
+    // TSV often has no quoting.
+    let ([b'"', inner @ ..], false) = (&text[len..], delimiter == b'\t') else { return Some(0) };
+    match unquote(inner, &mut Vec::new()).map(<[u8]>::first) {
+        Some(Some(next)) => Some(if [delimiter, b'\n', b'\r'].contains(next) { len } else { 0 }),
+        Some(None) => at_end.then_some(len),
+        None => at_end.then_some(0),
+    }
+}
+
+/// The place of a cell in the text of its row.
+pub(super) struct CellSpan {
+    pub start: usize,
+    pub end: usize,
+    pub is_quoted: bool,
+}
+
+/// Locates the cells of `row`, which was read from `text`.
+pub(super) fn cell_spans(
+    text: &[u8],
+    row: &ByteRecord,
+    delimiter: u8,
+) -> impl Iterator<Item = CellSpan> {
+    row.iter().scan(0, move |at, cell| {
+        let start = *at;
+        let rest = text.get(start..).unwrap_or_default();
+        let indent = if rest.starts_with(b" ") { indent_len(rest, true, delimiter)? } else { 0 };
+        let is_quoted = rest.get(indent) == Some(&b'"');
+        let quotes_len = if is_quoted { 2 + memchr_iter(b'"', cell).count() } else { 0 };
+        let end = start + indent + cell.len() + quotes_len;
+        *at = end + 1;
+        Some(CellSpan { start, end, is_quoted })
+    })
 }
 
 /// Skips from a delimiter to the line break that ends its row. Returns `None` if a quote is not
@@ -143,6 +184,9 @@ mod tests {
         for _ in 0..2000 {
             let input: Vec<u8> =
                 (0..random.usize(..16)).map(|_| b"ab,,\"\"\r\n "[random.usize(..9)]).collect();
+            if input.windows(2).any(|pair| pair == b" \"") {
+                continue;
+            }
             let mut oracle =
                 csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(&input[..]);
             let mut reader = RowReader::new(&input, true, b',');

@@ -2,15 +2,16 @@
 //! if a schema gives it a type.
 
 use csv::ByteRecord;
-use memchr::{memchr, memchr_iter, memchr2};
+use memchr::{memchr, memchr2};
 
-use super::cells::{CellConverter, TableSchema};
+use super::cells::{CellConverter, TableSchema, TimestampReader};
 use super::header::Header;
-use super::rows::{CELLS_MAX, RowReader, filled_width, padding_len, read_row};
+use super::rows::{CELLS_MAX, RowReader, cell_spans, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
 use crate::records::json::unescaped_len;
 use crate::records::jsonl::{write_escaped, write_string};
 use crate::schema::CellType;
+use crate::types::text::bom_len;
 
 /// The number of rows that are examined for the decimal mark and the date order before the first is
 /// converted.
@@ -81,8 +82,10 @@ impl TableParser {
     }
 
     /// Learns the file's conventions from the rows that have been read so far.
-    pub fn preview(&mut self, rows: &[u8], at_end: bool) {
-        if !self.converts_cells() {
+    pub fn preview(&mut self, rows: &[u8], at_end: bool, timestamps: &mut TimestampReader) {
+        let is_timestamp = |name: &String| self.fields.timestamp.as_ref() == Some(name);
+        let timestamp_index = self.header.names.iter().position(is_timestamp);
+        if !self.converts_cells() && timestamp_index.is_none() {
             return;
         }
         let mut reader = RowReader::new(rows, at_end, self.header.delimiter);
@@ -94,6 +97,9 @@ impl TableParser {
                 for (cell_type, cell) in self.types.iter().zip(&self.row) {
                     self.converter.observe(*cell_type, cell);
                 }
+                if let Some(index) = timestamp_index {
+                    timestamps.observe(&self.row[index]);
+                }
             }
         }
     }
@@ -102,8 +108,14 @@ impl TableParser {
         &'a mut self,
         input: &[u8],
         at_end: bool,
+        timestamps: &mut TimestampReader,
         warnings: &mut Warnings,
     ) -> Result<ParseStep<'a>, InputError> {
+        // In concatenated files, any row may start with a byte order mark.
+        let start = padding_len(input);
+        if let len @ 1.. = bom_len(&input[start..]) {
+            return Ok(ParseStep::Padding(start + len));
+        }
         let Some(consumed) = read_row(input, at_end, self.header.delimiter, &mut self.row) else {
             return step_without_row(input, at_end);
         };
@@ -117,7 +129,7 @@ impl TableParser {
             return Ok(ParseStep::Padding(consumed));
         }
         let invalid = |reason| InputError { reason, consumed: Some(consumed) };
-        let text = &input[padding_len(input).min(consumed)..consumed];
+        let text = &input[start.min(consumed)..consumed];
         let text = text.strip_suffix(b"\n").or_else(|| text.strip_suffix(b"\r")).unwrap_or(text);
         self.check_row(text, width).map_err(invalid)?;
         if is_totals_row(&self.row) {
@@ -126,7 +138,7 @@ impl TableParser {
         }
 
         self.convert_row(text).map_err(invalid)?;
-        let record = self.fields.record(&self.json, warnings).map_err(invalid)?;
+        let record = self.fields.record(&self.json, timestamps, warnings).map_err(invalid)?;
         Ok(ParseStep::Record(record, consumed))
     }
 
@@ -135,7 +147,8 @@ impl TableParser {
     fn check_row(&mut self, text: &[u8], mut width: usize) -> Result<(), String> {
         // Databases and awk write TSV without quoting, so a quote may be data.
         let is_tsv = self.header.delimiter == b'\t';
-        if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row) {
+        if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row, self.header.delimiter)
+        {
             if !is_tsv || spans_lines(text) {
                 return Err("text follows a closing quote; quote the whole cell and double the \
                      quotes inside it"
@@ -172,7 +185,7 @@ impl TableParser {
     /// Writes the current row, which was read from `text`, to `self.json`.
     fn convert_row(&mut self, text: &[u8]) -> Result<(), String> {
         let quoted: Vec<bool> = if self.header.is_padded {
-            cell_spans(text, &self.row).map(|(quoted, _)| quoted).collect()
+            cell_spans(text, &self.row, self.header.delimiter).map(|span| span.is_quoted).collect()
         } else {
             Vec::new()
         };
@@ -217,21 +230,10 @@ fn spans_lines(text: &[u8]) -> bool {
 
 /// Checks that each quoted cell ends at its closing quote. Otherwise stray quotes would be dropped,
 /// and the rows between them joined.
-fn has_valid_quotes(text: &[u8], row: &ByteRecord) -> bool {
+fn has_valid_quotes(text: &[u8], row: &ByteRecord, delimiter: u8) -> bool {
     memchr(b'"', text).is_none()
-        || cell_spans(text, row)
-            .all(|(is_quoted, end)| !is_quoted || text.get(end - 1) == Some(&b'"'))
-}
-
-/// Returns for each cell whether it is quoted in the text of its row, and where it ends there.
-fn cell_spans(text: &[u8], row: &ByteRecord) -> impl Iterator<Item = (bool, usize)> {
-    row.iter().scan(0, move |at, cell| {
-        let is_quoted = text.get(*at) == Some(&b'"');
-        let end =
-            *at + cell.len() + if is_quoted { 2 + memchr_iter(b'"', cell).count() } else { 0 };
-        *at = end + 1;
-        Some((is_quoted, end))
-    })
+        || cell_spans(text, row, delimiter)
+            .all(|span| !span.is_quoted || text.get(span.end - 1) == Some(&b'"'))
 }
 
 fn is_totals_row(row: &ByteRecord) -> bool {

@@ -106,6 +106,14 @@ impl Serializer {
         }
     }
 
+    /// Returns what precedes a payload: the schema id, if there is one.
+    pub fn prefix(&self) -> &[u8] {
+        match &self.0 {
+            Encoding::Schema { prefix, .. } => prefix,
+            Encoding::Primitive(_) => &[],
+        }
+    }
+
     /// Appends the encoded form of `json`. An error leaves `out` unchanged.
     pub fn encode(
         &self,

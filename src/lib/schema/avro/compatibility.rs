@@ -82,7 +82,7 @@ impl Checker<'_> {
             | (Type::Long(_) | Type::Float | Type::Double, Type::Long(_))
             | (Type::Float | Type::Double, Type::Float)
             | (Type::Double, Type::Double)
-            | (Type::Bytes(_) | Type::String, Type::Bytes(_) | Type::String) => (),
+            | (Type::Bytes(_) | Type::String { .. }, Type::Bytes(_) | Type::String { .. }) => (),
             _ => {
                 let reader = self.reader.describe(reader);
                 let writer = self.writer.describe(writer);

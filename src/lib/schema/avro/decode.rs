@@ -108,7 +108,7 @@ impl Decoder<'_> {
             Type::Long(temporal) => write_integer(input.long()?, *temporal, out),
             Type::Float => write_float(f32::from_le_bytes(input.array()?), out),
             Type::Double => write_float(f64::from_le_bytes(input.array()?), out),
-            Type::String => write_scalar(&*input.string(self.invalid_utf8)?, out),
+            Type::String { .. } => write_scalar(&*input.string(self.invalid_utf8)?, out),
             Type::Bytes(binary) => return write_binary(input.bytes()?, *binary, out),
             Type::Fixed(_, size, binary) => return write_binary(input.take(*size)?, *binary, out),
             Type::Enum(_, enumeration) => {

@@ -56,7 +56,7 @@ impl Defaults<'_> {
             (Type::Null, Json::Null)
             | (Type::Boolean, Json::Bool(_))
             | (Type::Float | Type::Double, Json::Number(_))
-            | (Type::String | Type::Bytes(_) | Type::Fixed(..), Json::String(_)) => true,
+            | (Type::String { .. } | Type::Bytes(_) | Type::Fixed(..), Json::String(_)) => true,
             (Type::Int(_), Json::Number(text)) => text.parse::<i32>().is_ok(),
             (Type::Long(_), Json::Number(text)) => text.parse::<i64>().is_ok(),
             (Type::Enum(_, enumeration), Json::String(symbol)) => {

@@ -1,5 +1,6 @@
 //! Converts plain JSON, Avro's JSON encoding and CSV cells to Avro's binary encoding.
 
+use super::binary::{write_bytes, write_long};
 use super::decimal::Decimal;
 use super::decode::big_decimal;
 use super::{
@@ -146,7 +147,7 @@ impl Encoder<'_> {
         for (field, value) in record.fields.iter().zip(values) {
             let takes_empty = matches!(
                 self.schema.get(field.type_id),
-                Type::String | Type::Bytes(Binary::Plain) | Type::Union(_)
+                Type::String { .. } | Type::Bytes(Binary::Plain) | Type::Union(_)
             );
             match value.filter(|value| takes_empty || !is_empty_cell(value, source)) {
                 Some(value) => self.encode_value(field.type_id, value, source, depth),
@@ -423,7 +424,7 @@ fn write_scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>
             }
             out.extend(value.to_le_bytes());
         }
-        (Type::String, Json::String(text)) => write_bytes(text.as_bytes(), out),
+        (Type::String { .. }, Json::String(text)) => write_bytes(text.as_bytes(), out),
         (Type::Enum(_, enumeration), Json::String(symbol)) => {
             write_long(*enumeration.by_name.get(cell.unwrap_or(symbol))? as i64, out)
         }
@@ -543,18 +544,4 @@ fn readable(logical: Binary, size: Option<usize>, json: &Json) -> Option<Vec<u8>
         }
     }
     Some(bytes)
-}
-
-fn write_long(value: i64, out: &mut Vec<u8>) {
-    let mut zigzag = (value << 1 ^ value >> 63) as u64;
-    while zigzag >= 0x80 {
-        out.push(zigzag as u8 | 0x80);
-        zigzag >>= 7;
-    }
-    out.push(zigzag as u8);
-}
-
-fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
-    write_long(bytes.len() as i64, out);
-    out.extend_from_slice(bytes);
 }

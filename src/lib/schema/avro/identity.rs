@@ -66,7 +66,7 @@ pub(super) fn of(schema: &AvroSchema) -> String {
             | Type::Float
             | Type::Double
             | Type::Bytes(_)
-            | Type::String => {
+            | Type::String { .. } => {
                 vec![]
             }
         };

@@ -4,6 +4,7 @@
 //! types, such as `avro.java.string` and `connect.name`, which a registry must keep. Its decoder
 //! builds a tree for every value.
 
+pub(super) mod binary;
 mod canonical;
 mod columns;
 mod compatibility;
@@ -12,6 +13,8 @@ pub(super) mod decimal;
 mod decode;
 mod defaults;
 mod encode;
+#[cfg(feature = "cli")]
+mod generate;
 mod identity;
 mod parse;
 mod temporal;
@@ -176,7 +179,10 @@ enum Type {
     Float,
     Double,
     Bytes(Binary),
-    String,
+    String {
+        #[cfg_attr(not(feature = "cli"), allow(dead_code))]
+        is_uuid: bool,
+    },
     Array(TypeId),
     Map(TypeId),
     Union(Union),
@@ -196,7 +202,7 @@ impl Type {
             Type::Float => "float",
             Type::Double => "double",
             Type::Bytes(_) => "bytes",
-            Type::String => "string",
+            Type::String { .. } => "string",
             Type::Array(_) => "array",
             Type::Map(_) => "map",
             Type::Union(_) => "union",
@@ -211,7 +217,7 @@ impl Type {
             Type::Null => JsonKind::Null,
             Type::Boolean => JsonKind::Bool,
             Type::Int(None) | Type::Long(None) | Type::Float | Type::Double => JsonKind::Number,
-            Type::Int(Some(_)) | Type::Long(Some(_)) | Type::String | Type::Enum(..) => {
+            Type::Int(Some(_)) | Type::Long(Some(_)) | Type::String { .. } | Type::Enum(..) => {
                 JsonKind::String
             }
             Type::Array(_) => JsonKind::Array,

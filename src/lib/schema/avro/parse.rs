@@ -220,7 +220,7 @@ fn rank(branch: &Type) -> u8 {
         Type::Float
         | Type::Bytes(Binary::Plain | Binary::InvalidDecimal)
         | Type::Fixed(_, _, Binary::Plain | Binary::InvalidDecimal) => 2,
-        Type::Double | Type::String | Type::Map(_) => 1,
+        Type::Double | Type::String { .. } | Type::Map(_) => 1,
         _ => 0,
     }
 }
@@ -235,7 +235,9 @@ pub(super) fn primitive(name: &str, json: &Json) -> Option<Type> {
         "float" => Type::Float,
         "double" => Type::Double,
         "bytes" => Type::Bytes(binary(json, None)),
-        "string" => Type::String,
+        "string" => {
+            Type::String { is_uuid: json.get("logicalType").and_then(Json::as_str) == Some("uuid") }
+        }
         _ => return None,
     })
 }

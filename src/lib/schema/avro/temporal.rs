@@ -71,6 +71,12 @@ impl Temporal {
         }
     }
 
+    /// Returns how many of this type's unit a day has.
+    #[cfg(feature = "cli")]
+    pub fn per_day(self) -> i64 {
+        if self.kind == Kind::Date { 1 } else { DAY_SECONDS * 10_i64.pow(self.fraction_digits) }
+    }
+
     /// Explains why a JSON number is probably in a coarser unit than this timestamp's.
     ///
     /// A finer unit is accepted, because it gives a year after 9999, which [`Self::write`] leaves

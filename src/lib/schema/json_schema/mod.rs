@@ -7,6 +7,8 @@ mod compatibility;
 mod cost;
 mod documents;
 mod explain;
+#[cfg(feature = "cli")]
+mod generate;
 mod graph;
 mod java_pattern;
 mod shape;

@@ -8,6 +8,8 @@ mod columns;
 mod compatibility;
 mod decode;
 mod encode;
+#[cfg(feature = "cli")]
+mod generate;
 mod json_names;
 mod link;
 mod print;

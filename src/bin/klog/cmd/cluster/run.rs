@@ -161,7 +161,7 @@ fn merge_topics(mut topics: Vec<Topic>, from_flags: Vec<Topic>) -> Vec<Topic> {
 
 /// Warns about each service that died, and returns whether any did.
 fn warn_dead_services(home: &Home, out: Output) -> bool {
-    let mut has_died = false;
+    let mut has_died = services::warn_dead_traffic(home, out);
     for status in home.services() {
         if status.state == State::Died {
             has_died = true;

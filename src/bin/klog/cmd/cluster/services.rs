@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use klog::cluster::{ClusterState, Home, Service};
-use klog::internal::cluster::ServiceStatus;
+use klog::cluster::{ClusterState, Home, Service, State};
+use klog::internal::cluster::{ServiceStatus, TrafficStatus};
 use klog::types::BrokerId;
 use serde::Serialize;
 
@@ -58,6 +58,23 @@ pub struct ServiceRow {
 impl ServiceRow {
     fn new(ServiceStatus { service, state, pid, url, log, .. }: ServiceStatus) -> ServiceRow {
         ServiceRow { service, state: state.to_string(), pid, url, log }
+    }
+}
+
+/// The producer of an entry of `traffic`.
+#[derive(Serialize)]
+pub struct TrafficRow {
+    topic: String,
+    state: String,
+    pid: Option<i32>,
+    #[serde(serialize_with = "crate::output::lossy_path")]
+    log: PathBuf,
+}
+
+impl TrafficRow {
+    pub fn new(status: TrafficStatus) -> TrafficRow {
+        let state = traffic_state(&status);
+        TrafficRow { topic: status.topic, state, pid: status.pid, log: status.log }
     }
 }
 
@@ -135,6 +152,21 @@ pub fn report(report: &mut Report<ProcessRow>, home: &Home, services: &[Service]
     for status in home.services().into_iter().filter(|status| services.contains(&status.service)) {
         report.add(ProcessRow::Service(ServiceRow::new(status)));
     }
+}
+
+pub fn traffic_state(status: &TrafficStatus) -> String {
+    if status.is_finished { "finished".to_owned() } else { status.state.to_string() }
+}
+
+/// Warns about each producer of `traffic` that died, and returns whether any did.
+pub fn warn_dead_traffic(home: &Home, out: Output) -> bool {
+    let mut has_died = false;
+    for status in home.traffic().iter().filter(|status| status.state == State::Died) {
+        has_died = true;
+        let message = format!("the traffic to '{}' died\n{}", status.topic, status.log_tail());
+        out.warn(message.trim_end());
+    }
+    has_died
 }
 
 /// Prints every address that the cluster listens on.

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use klog::cluster::{Cluster, ClusterState, Home, Partitions, State, Status};
 use klog::internal::broker::inspect::awaiting_repair;
-use klog::internal::cluster::{NodeStatus, Role, ServiceStatus};
+use klog::internal::cluster::{NodeStatus, Role, ServiceStatus, TrafficStatus};
 use serde::Serialize;
 use serde_json::json;
 
 use super::definition::DefinedClusterArgs;
 use super::runtime;
-use super::services::{self, ConnectionDetails};
+use super::services::{self, ConnectionDetails, TrafficRow};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::hints::Hint;
@@ -40,6 +40,8 @@ struct StatusJson<'a> {
     partitions: Option<usize>,
     under_replicated: Option<usize>,
     offline: Option<usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    traffic: Vec<TrafficRow>,
     #[serde(flatten)]
     details: Option<ConnectionDetails>,
 }
@@ -136,8 +138,8 @@ pub fn command() -> Subcommand {
     Subcommand::new("status", "Show the state of each node in a local cluster", run)
         .details(
             "A node's state is running, paused, stopped, killed (by 'klog cluster kill') or died \
-             (exited unexpectedly). The command fails if a node or service died. Use -v to show \
-             the data directories.",
+             (exited unexpectedly). The command fails if a node, a service or traffic died. Use \
+             -v to show the data directories.",
         )
         .examples(&[("klog cluster status --watch", "Watch the node states")])
         .scope(Scope::LocalCluster)
@@ -187,6 +189,7 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
             partitions: status.partitions.map(|counts| counts.all_count),
             under_replicated: status.partitions.map(|counts| counts.short_count),
             offline: status.partitions.map(|counts| counts.offline_count),
+            traffic: home.traffic().into_iter().map(TrafficRow::new).collect(),
             details: ConnectionDetails::of(home, state),
         };
         out.print_json(&json!(cluster))?;
@@ -211,15 +214,17 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
             ));
         }
     }
+    services::warn_dead_traffic(home, out);
     print_health(status, out);
     Ok(())
 }
 
-/// Prints a row for each node and each service.
+/// Prints a row for each node, service and entry of `traffic`.
 fn print_table(nodes: &[NodeRow<'_>], home: &Home, out: Output) -> io::Result<()> {
     // The data directory makes lines long, so it needs -v.
     let columns = if out.verbose { NodeRow::HEADERS.len() } else { NodeRow::HEADERS.len() - 1 };
     let rows = nodes.iter().map(NodeRow::cells).chain(home.services().into_iter().map(service_row));
+    let rows = rows.chain(home.traffic().into_iter().map(traffic_row));
     let rows = rows.map(|row| row.into_iter().take(columns).collect()).collect::<Vec<_>>();
     out.table(&NodeRow::HEADERS[..columns], &rows)
 }
@@ -283,9 +288,17 @@ fn service_row(status: ServiceStatus) -> Vec<String> {
     row
 }
 
-/// Fails if a node or service died, so that scripts can detect it.
+fn traffic_row(status: TrafficStatus) -> Vec<String> {
+    let state = services::traffic_state(&status);
+    let mut row = vec!["traffic".to_owned(), or_dash(status.pid), status.topic, state];
+    row.resize(NodeRow::HEADERS.len(), "-".to_owned());
+    row
+}
+
+/// Fails if a node, a service or traffic died, so that scripts can detect it.
 fn check_alive(home: &Home, status: &Status) -> anyhow::Result<()> {
     let has_died = status.nodes.iter().any(|node| node.state == State::Died)
-        || home.services().iter().any(|service| service.state == State::Died);
+        || home.services().iter().any(|service| service.state == State::Died)
+        || home.traffic().iter().any(|traffic| traffic.state == State::Died);
     if has_died { Err(SilentExit(FAILED).into()) } else { Ok(()) }
 }

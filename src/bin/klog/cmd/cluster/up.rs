@@ -129,6 +129,7 @@ pub fn command() -> Subcommand {
              acls      a list of {user, allow or deny, topic, group, …}\n\
              schemas   a list of {subject, file, …}\n\
              seeds     a list of {topic, file, …}, loaded once\n\
+             traffic   like seeds, but produced while the cluster is up\n\
              tls, sasl, expose, with and registry-authorize, like the flags\n\n\
              The options --tls, --sasl, --expose, --with and --registry-authorize are saved until \
              --without turns them off. klog writes client properties for Java and librdkafka to \
@@ -495,6 +496,11 @@ fn print_started(
         ));
     }
 
+    for status in home.traffic() {
+        out.info(format!("traffic to '{}': {}", status.topic, services::traffic_state(&status)));
+    }
+    services::warn_dead_traffic(home, out);
+
     let started = match &up.outcome {
         StartOutcome::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
         StartOutcome::Already { .. } => Vec::new(),
@@ -659,6 +665,7 @@ async fn is_down(home: &Home) -> bool {
         return false;
     }
     // The foreground command is about to exit, and must leave nothing running.
+    home.stop_traffic();
     cluster.stop_services(&services::all(home)).await;
     true
 }

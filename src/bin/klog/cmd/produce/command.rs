@@ -3,12 +3,14 @@
 use std::convert::Infallible;
 use std::path::PathBuf;
 
+use encoding_rs::Encoding;
 use klog::internal::records::escape::unescape;
 use klog::internal::records::input::{DateOrder, DecimalMark};
 use klog::internal::records::time::{invalid_time_message, now_ms, parse_time};
 use klog::types::WallMs;
 
 use super::follow_args::FollowArgs;
+use super::traffic_args::{TrafficArgs, parse_factor};
 use crate::args::{self, InvalidValue};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::error::Failure;
@@ -21,7 +23,7 @@ pub struct ProduceArgs {
     #[arg(value_name = "TOPIC")]
     pub to: Option<String>,
     /// Same as the TOPIC argument
-    #[arg(short, long)]
+    #[arg(short, long, hide_short_help = true)]
     pub topic: Option<String>,
     /// Key for records that have none in the input
     #[arg(short, long)]
@@ -84,6 +86,24 @@ pub struct ProduceArgs {
     /// MiB and 512 levels of nesting.
     #[arg(long, value_name = "TYPE")]
     pub input: Option<InputType>,
+    /// Column names of CSV or TSV without a header
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', hide_short_help = true)]
+    pub columns: Option<Vec<String>>,
+    /// Encoding of the input [default: utf-8]
+    ///
+    /// For example windows-1252, which Excel uses for CSV, or shift_jis. A byte order mark
+    /// overrides it.
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding, hide_short_help = true)]
+    #[arg(conflicts_with = "follow")]
+    pub encoding: Option<&'static Encoding>,
+    #[command(flatten)]
+    pub traffic: TrafficArgs,
+    /// Edit each record with a jq expression
+    ///
+    /// As in 'klog topic copy', for example '.key = .value.id | .value.source = "test"'. It runs
+    /// before the record is encoded with a schema.
+    #[arg(long, value_name = "EXPR", hide_short_help = true)]
+    pub map: Option<String>,
     /// With --input, take the key from this field
     ///
     /// FIELD is a column name or a path such as customer.id.
@@ -91,7 +111,7 @@ pub struct ProduceArgs {
     pub key_field: Option<String>,
     /// With --input, take the timestamp from this field
     ///
-    /// Accepts RFC 3339, a local date, or epoch seconds or milliseconds.
+    /// Accepts RFC 3339, a date such as 14.12.2026 10:30, or epoch seconds or milliseconds.
     #[arg(long, value_name = "FIELD", value_parser = args::non_empty, hide_short_help = true)]
     pub timestamp_field: Option<String>,
     /// With --input, copy this field to a header (repeatable)
@@ -120,15 +140,16 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "MARK", hide_short_help = true)]
     #[arg(value_parser = args::choice(DECIMAL_MARKS))]
     pub decimal_mark: Option<DecimalMark>,
-    /// Order of CSV dates such as 2/3/2026: dmy or mdy
+    /// Order of dates such as 2/3/2026: dmy or mdy
     ///
     /// By default, the file's unambiguous dates decide.
     #[arg(long, value_name = "ORDER", hide_short_help = true)]
     #[arg(value_parser = args::choice(DATE_ORDERS))]
     pub date_order: Option<DateOrder>,
-    /// Zone of CSV timestamps without a UTC offset
+    /// Zone of timestamps without a UTC offset
     ///
-    /// ZONE is UTC, an offset, or a name such as Europe/Berlin.
+    /// ZONE is UTC, an offset, or a name such as Europe/Berlin. For --timestamp-field, the default
+    /// is the local zone.
     #[arg(long, value_name = "ZONE", hide_short_help = true)]
     pub time_zone: Option<String>,
     /// Schema registry
@@ -166,13 +187,15 @@ pub struct ProduceArgs {
     pub keep_partitions: bool,
     /// Accept CSV or TSV that may be misread
     ///
-    /// That is a header with a number, which may be the first row of data, and a quoted TSV cell
-    /// with a line break and a tab, which may be several rows.
+    /// That is a header that looks like a row of data, and a quoted TSV cell with a line break and
+    /// a tab, which may be several rows.
     #[arg(long, hide_short_help = true)]
     pub allow_ambiguous: bool,
     /// Send at most N records per second
-    #[arg(long, value_name = "N", hide_short_help = true)]
-    pub rate: Option<u32>,
+    ///
+    /// N can be a fraction, such as 0.5.
+    #[arg(long, value_name = "N", value_parser = parse_factor, hide_short_help = true)]
+    pub rate: Option<f64>,
     /// Send all input in one transaction
     ///
     /// ID is the transactional ID. Consumers that use read_committed, as 'klog consume' does, see
@@ -245,7 +268,8 @@ pub fn command() -> Subcommand {
              max.message.bytes limits the line length; a terminal limits typed lines to 4094 \
              bytes.\n\ngzip, zstd, a byte order mark, UTF-16 and CRLF or CR line endings are \
              detected at the start of the input and decoded. The records of an Avro container \
-             file are read as JSON. With -D, -f or --whole, the input is read byte for byte.\n\n\
+             file are read as JSON. With -D, --whole, or -f with sizes, the input is read byte for \
+             byte.\n\n\
              Input format (-f):\n%t      topic\n\
              %p      partition\n%k      key\n\
              %v, %s  value\n%K, %V  key size, value size (-1 for null); must precede the field\n\
@@ -285,6 +309,14 @@ pub fn command() -> Subcommand {
                 "Copy a topic with its keys, values, headers and timestamps",
             ),
             (
+                "klog produce clicks --generate --value-schema click.avsc --rate 20",
+                "Generate 20 plausible records per second",
+            ),
+            (
+                "klog produce orders -J -l sample.jsonl --speed 10 --retime --loop",
+                "Replay a dump at ten times its pace, again and again",
+            ),
+            (
                 "klog produce logs --follow '/var/log/app/*.log'",
                 "Ship each line of some log files exactly once",
             ),
@@ -313,6 +345,12 @@ fn parse_timestamp(text: &str) -> Result<WallMs, Failure> {
         }
         Some(ms) => Ok(WallMs(ms)),
     }
+}
+
+fn parse_encoding(text: &str) -> Result<&'static Encoding, InvalidValue> {
+    Encoding::for_label_no_replacement(text.as_bytes()).ok_or_else(|| {
+        InvalidValue::new("expected a name such as windows-1252, iso-8859-2, shift_jis or utf-16le")
+    })
 }
 
 fn parse_create(text: &str) -> Result<CreateSpec, InvalidValue> {

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use klog::client::{Header, NewRecord};
 use klog::internal::records::input::Framing;
 use klog::internal::registry::serdes::{RecordPart, Serializer};
-use klog::internal::schema::{Scalars, Schema};
+use klog::internal::schema::{Scalars, Schema, SchemaType};
 
 use super::options::Options;
 use crate::cmd::serializer::{SchemaOptions, serializer};
@@ -20,6 +20,8 @@ struct PartEncoder {
     part: RecordPart,
     serializer: Option<Serializer>,
     scalars: Scalars,
+    /// Whether the input is already a payload, and needs only the schema id.
+    takes_payloads: bool,
     buffer: Vec<u8>,
 }
 
@@ -39,7 +41,13 @@ impl RecordEncoder {
                 ),
                 None => None,
             };
-            anyhow::Ok(PartEncoder { part, serializer, scalars, buffer: Vec::new() })
+            anyhow::Ok(PartEncoder {
+                part,
+                serializer,
+                scalars,
+                takes_payloads: false,
+                buffer: Vec::new(),
+            })
         };
         let scalars = if matches!(options.framing, Framing::Csv(_) | Framing::Tsv(_)) {
             Scalars::CsvCells
@@ -57,6 +65,22 @@ impl RecordEncoder {
         self.value.serializer.as_ref()?.schema()
     }
 
+    pub fn serializer(&self, part: RecordPart) -> Option<&Serializer> {
+        match part {
+            RecordPart::Key => self.key.serializer.as_ref(),
+            RecordPart::Value => self.value.serializer.as_ref(),
+        }
+    }
+
+    /// If values are Avro records, takes them in the binary encoding from now on. Returns whether
+    /// it does.
+    pub fn expect_avro_values(&mut self) -> bool {
+        self.value.takes_payloads = self.value_schema().is_some_and(|schema| {
+            schema.schema_type() == SchemaType::Avro && !schema.columns().is_empty()
+        });
+        self.value.takes_payloads
+    }
+
     /// Returns whether a header names the former schema of a part that is encoded. Deserializers
     /// would prefer it to the new id.
     pub fn replaces(&self, header: &Header<'_>) -> bool {
@@ -71,12 +95,17 @@ impl RecordEncoder {
         for (encoder, bytes) in
             [(&mut self.key, &mut record.key), (&mut self.value, &mut record.value)]
         {
-            if let (Some(serializer), Some(json)) = (&encoder.serializer, *bytes) {
+            if let (Some(serializer), Some(input)) = (&encoder.serializer, *bytes) {
                 encoder.buffer.clear();
-                let encoded = serializer.encode(json, encoder.scalars, &mut encoder.buffer);
-                encoded.map_err(|error| {
-                    format!("the {} does not match its schema: {error}", encoder.part)
-                })?;
+                if encoder.takes_payloads {
+                    encoder.buffer.extend_from_slice(serializer.prefix());
+                    encoder.buffer.extend_from_slice(input);
+                } else {
+                    let encoded = serializer.encode(input, encoder.scalars, &mut encoder.buffer);
+                    encoded.map_err(|error| {
+                        format!("the {} does not match its schema: {error}", encoder.part)
+                    })?;
+                }
                 *bytes = Some(&encoder.buffer);
             }
         }

@@ -12,6 +12,7 @@ use super::failed_file::{InputProgress, without_leading_line_breaks};
 use super::multiline::TextFeeder;
 use super::options::{Input, Options};
 use super::origins::LineRun;
+use super::replay::Replay;
 use super::sink::Sink;
 use super::source::{FillResult, Source, TERMINAL_LINE_BYTES_MAX};
 use super::tracker::DeliveryTracker;
@@ -23,6 +24,8 @@ use crate::process::signals::ShutdownFd;
 
 const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store \
      them as Avro, add --value-schema";
+const KCAT_AVRO_AS_JSON: &str = "kcat has decoded these records, so they are stored as JSON; to \
+     store them as Avro, add --value-schema";
 /// The number of input bytes that one thread parses at a time.
 const PIECE_BYTES: usize = 32 << 10;
 /// Only this much of the buffer is parsed on several threads. A larger buffer holds a long record,
@@ -38,7 +41,10 @@ pub struct InputStats {
     pub is_interrupted: bool,
     /// Input is known to have remained when the signal arrived.
     pub is_incomplete: bool,
-    has_read_error: bool,
+    /// `--count` or a failure has ended the run before the end of the input.
+    pub is_cut_short: bool,
+    /// The valid records, which `--count` limits.
+    taken: u64,
     /// Each warning is printed once, not once per file.
     warnings_shown: BTreeSet<String>,
 }
@@ -54,7 +60,7 @@ impl InputStats {
     }
 
     pub fn progress(&self, is_ok: bool) -> InputProgress {
-        if is_ok && !(self.is_interrupted || self.is_incomplete || self.has_read_error) {
+        if is_ok && !(self.is_interrupted || self.is_incomplete || self.is_cut_short) {
             InputProgress::Complete(self.records)
         } else if self.records == 0 {
             InputProgress::Nothing
@@ -64,6 +70,7 @@ impl InputStats {
     }
 }
 
+/// Sends the records of all inputs, and does so again with `--loop`.
 pub fn read_inputs(
     options: &Options,
     sink: &mut Sink<'_>,
@@ -72,12 +79,65 @@ pub fn read_inputs(
     stats: &mut InputStats,
     out: Output,
 ) -> anyhow::Result<()> {
-    let is_text = options.framing.is_text();
+    let mut replay = options.traffic.speed.map(|speed| Replay::new(speed, out));
+    loop {
+        let taken_before = stats.taken;
+        read_once(&mut replay, sink, tracker, shutdown, stats, out)?;
+        if let Some(replay) = &mut replay {
+            play(replay, sink, shutdown, stats)?;
+            replay.finish_pass();
+        }
+
+        if !options.traffic.repeats || stats.is_cut_short || stats.taken == taken_before {
+            break;
+        }
+        if tracker.failed() > 0 {
+            stats.is_cut_short = true;
+            break;
+        }
+        if stats.is_interrupted || shutdown.is_requested() {
+            stats.is_interrupted = true;
+            stats.is_incomplete = true;
+            break;
+        }
+    }
+    // A signal is the normal end of an endless run.
+    stats.is_incomplete &= !options.traffic.is_endless();
+    Ok(())
+}
+
+/// Sends the records that `--speed` holds. Returns whether a signal has stopped that.
+fn play(
+    replay: &mut Replay,
+    sink: &mut Sink<'_>,
+    shutdown: &ShutdownFd,
+    stats: &mut InputStats,
+) -> anyhow::Result<bool> {
+    let played = replay.play(sink, shutdown);
+    if !matches!(played, Ok(false)) {
+        stats.records = replay.last_number;
+    }
+    let is_interrupted = played?;
+    stats.is_interrupted |= is_interrupted;
+    stats.is_incomplete |= is_interrupted;
+    Ok(is_interrupted)
+}
+
+fn read_once(
+    replay: &mut Option<Replay>,
+    sink: &mut Sink<'_>,
+    tracker: &DeliveryTracker,
+    shutdown: &ShutdownFd,
+    stats: &mut InputStats,
+    out: Output,
+) -> anyhow::Result<()> {
+    let options = sink.options();
+    let is_text = options.framing.is_decoded();
     let files = match &options.input {
         Input::Stdin => {
             let read_error = {
                 let mut source = Source::stdin(is_text, shutdown)?;
-                read_source(&options.framing, &mut source, sink, tracker, stats, out)?
+                read_source(replay, &mut source, sink, tracker, stats, out)?
             };
             return match read_error {
                 None => Ok(()),
@@ -98,12 +158,16 @@ pub fn read_inputs(
             Source::file(path, is_text, shutdown)
         };
         let read_error = match opened {
-            Ok(mut source) => read_source(&options.framing, &mut source, sink, tracker, stats, out)
-                .with_context(name)?,
+            Ok(mut source) => {
+                read_source(replay, &mut source, sink, tracker, stats, out).with_context(name)?
+            }
             Err(error) => Some(error.into()),
         };
         if let Some(error) = read_error {
             handle_read_error(error.context(name()), options, tracker, stats)?;
+        }
+        if options.traffic.count == Some(stats.taken) {
+            break;
         }
         if stats.is_interrupted || shutdown.is_requested() {
             stats.is_incomplete |= index + 1 < files.len();
@@ -124,7 +188,7 @@ fn handle_read_error(
     if options.txn.is_some() {
         return Err(error);
     }
-    stats.has_read_error = true;
+    stats.is_cut_short = true;
     tracker.report_input_error(error::classify(&error));
     Ok(())
 }
@@ -134,14 +198,19 @@ fn handle_read_error(
 /// Returns `Ok(Some(error))` if the rest of this source is unreadable, and `Err` if no more records
 /// can be produced at all.
 fn read_source(
-    framing: &Framing,
+    replay: &mut Option<Replay>,
     source: &mut Source<'_>,
     sink: &mut Sink<'_>,
     tracker: &DeliveryTracker,
     stats: &mut InputStats,
     out: Output,
 ) -> anyhow::Result<Option<anyhow::Error>> {
-    if sink.options().splitter.first_line.is_some() {
+    let options = sink.options();
+    let framing = &options.framing;
+    if let Some(encoding) = options.encoding {
+        source.set_encoding(encoding);
+    }
+    if options.splitter.first_line.is_some() {
         return read_multiline(source, sink, tracker, stats, out);
     }
     let mut progress = out.progress("produced", source.length(), Unit::Bytes);
@@ -158,8 +227,18 @@ fn read_source(
     }
 
     let parser = RecordParser::new(framing).with_schema(sink.table_schema());
-    let mut feeder =
-        Feeder { framing, parser, sink, tracker, stats, progress, run, read: 0, parsed_len: 0 };
+    let mut feeder = Feeder {
+        framing,
+        parser,
+        replay,
+        sink,
+        tracker,
+        stats,
+        progress,
+        run,
+        read: 0,
+        parsed_len: 0,
+    };
     loop {
         let sink = &mut *feeder.sink;
         sink.wait_for_reader(source.shutdown());
@@ -182,6 +261,10 @@ fn read_source(
         match stop {
             Stop::NeedsInput => (),
             Stop::Unreadable(failure) => return Ok(Some(failure.into())),
+            Stop::Count => {
+                feeder.stats.is_cut_short = true;
+                break;
+            }
             Stop::Signal => {
                 feeder.stats.is_incomplete |= !source.bytes().is_empty();
                 if filled != FillResult::End {
@@ -236,6 +319,7 @@ fn read_multiline(
 struct Feeder<'a, 's> {
     framing: &'a Framing,
     parser: RecordParser<'a>,
+    replay: &'a mut Option<Replay>,
     sink: &'a mut Sink<'s>,
     tracker: &'a DeliveryTracker,
     stats: &'a mut InputStats,
@@ -250,6 +334,8 @@ struct Feeder<'a, 's> {
 /// Why no more records of the buffer are parsed.
 enum Stop {
     NeedsInput,
+    /// `--count` is reached.
+    Count,
     Signal,
     Unreadable(Failure),
 }
@@ -264,6 +350,20 @@ impl Feeder<'_, '_> {
             if self.sink.value_schema().is_none() {
                 self.stats.warn_once([AVRO_AS_JSON], out);
             }
+        }
+        let first_line = source.bytes().split(|byte| *byte == b'\n').next().unwrap_or_default();
+        if matches!(self.framing, Framing::JsonLines)
+            && self.sink.value_schema().is_none()
+            && memchr::memmem::find(first_line, b"\"value_schema_id\":").is_some()
+        {
+            self.stats.warn_once([KCAT_AVRO_AS_JSON], out);
+        }
+        // Nothing is stored yet, so a second run with the right encoding repeats no record.
+        if self.sink.options().failed.is_none()
+            && let Some((index, reason)) = self.framing.encoding_error(source.bytes())
+        {
+            let message = format!("line {}: {reason}; no record of this input was sent", index + 1);
+            return Err(Failure::failed("bad_input", message));
         }
         self.stats.warn_once(self.framing.encoding_warning(source.bytes()), out);
         Ok(())
@@ -335,8 +435,19 @@ impl Feeder<'_, '_> {
         at_end: bool,
         mut ahead: ParsedAhead,
     ) -> anyhow::Result<Option<Stop>> {
-        let Feeder { framing, parser, sink, tracker, stats, progress, run, read, parsed_len } =
-            self;
+        let Feeder {
+            framing,
+            parser,
+            replay,
+            sink,
+            tracker,
+            stats,
+            progress,
+            run,
+            read,
+            parsed_len,
+        } = self;
+        let options = sink.options();
         let bytes = source.bytes();
         while *parsed_len < end {
             let rest = &bytes[*parsed_len..];
@@ -350,6 +461,7 @@ impl Feeder<'_, '_> {
                 stats.records
             };
 
+            let mut stop = None;
             match parser.step_at(bytes, *parsed_len, at_end, &mut ahead) {
                 Ok(ParseStep::Record(_, consumed))
                     if source.is_truncated_within(*read + *parsed_len as u64, consumed) =>
@@ -362,8 +474,30 @@ impl Feeder<'_, '_> {
                     *parsed_len += consumed;
                 }
                 Ok(ParseStep::Record(parsed, consumed)) => {
+                    let shutdown = source.shutdown();
+                    if sink.is_paced() && replay.is_none() {
+                        progress.set(source.position(*read + *parsed_len as u64));
+                        let is_interrupted = sink.pace(shutdown)?;
+                        if is_interrupted {
+                            return Ok(Some(Stop::Signal));
+                        }
+                    }
                     *parsed_len += consumed;
-                    sink.push(&parsed, &rest[..consumed], count_record(), source.shutdown())?;
+                    let number = count_record();
+                    if let Some(replay) = replay {
+                        replay.hold(parsed, &rest[..consumed], number)?;
+                        // A pipe may never end.
+                        let is_due = replay.is_full() || source.length().is_none();
+                        if is_due && play(replay, sink, shutdown, stats)? {
+                            stop = Some(Stop::Signal);
+                        }
+                    } else {
+                        sink.push(&parsed, &rest[..consumed], number, shutdown)?;
+                    }
+                    stats.taken += 1;
+                    if options.traffic.count == Some(stats.taken) {
+                        stop = stop.or(Some(Stop::Count));
+                    }
                 }
                 Ok(ParseStep::Skip(consumed)) => {
                     count_record();
@@ -371,12 +505,17 @@ impl Feeder<'_, '_> {
                 }
                 Ok(ParseStep::Padding(consumed)) => *parsed_len += consumed,
                 Ok(ParseStep::More) => return Ok(Some(Stop::NeedsInput)),
-                Err(InputError { reason, consumed: Some(consumed) }) => {
+                // In another encoding, many records would fail, and a second run would repeat the
+                // others.
+                Err(InputError { reason, consumed: Some(consumed) })
+                    if options.failed.is_some()
+                        || framing.encoding_error(&rest[..consumed]).is_none() =>
+                {
                     let input = without_leading_line_breaks(framing, &rest[..consumed]);
                     tracker.reject_input(count_record(), input, &reason);
                     *parsed_len += consumed;
                 }
-                Err(InputError { reason, consumed: None }) => {
+                Err(InputError { reason, .. }) => {
                     let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
                     let number = count_record();
                     let message = format!("{line}record {number}: {reason}; stopped reading");
@@ -384,12 +523,11 @@ impl Feeder<'_, '_> {
                 }
             }
 
+            if stop.is_some() {
+                return Ok(stop);
+            }
             if sink.is_paced() {
                 sink.check()?;
-                progress.set(source.position(*read + *parsed_len as u64));
-                if sink.pace(source.shutdown())? {
-                    return Ok(Some(Stop::Signal));
-                }
             }
             // This record was the whole input. Another step would yield an empty record.
             if matches!(framing, Framing::Whole) {

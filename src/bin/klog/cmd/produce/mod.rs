@@ -10,22 +10,28 @@ mod encoding;
 mod failed_file;
 mod follow;
 mod follow_args;
+mod generate;
 mod input;
 mod loss;
+mod map;
 mod multiline;
 mod options;
 mod origins;
 mod recovery;
+mod replay;
 mod sink;
 mod source;
 mod stall;
 mod stdout;
 mod tracker;
+mod traffic;
+mod traffic_args;
 mod writers;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use klog::client::Acks;
+use klog::internal::cluster::TrafficEvent;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -38,6 +44,7 @@ use crate::session::{self, CommandProperties, Session, SessionConfig};
 use command::ProduceArgs;
 pub use command::command;
 use encoding::RecordEncoder;
+use generate::GeneratedInput;
 use input::{InputStats, read_inputs};
 use options::Options;
 use sink::Sink;
@@ -74,13 +81,15 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let options = Options::new(args, out.json)?;
     let config = client_config(&options, ctx)?;
+    generate::check_schema_files(&options)?;
     for warning in options.warnings() {
         out.info(warning);
     }
 
     let acks = config.client.producer.acks;
     let session = Session::open_parallel(config)?;
-    let encoder = RecordEncoder::new(&options, ctx)?;
+    let mut encoder = RecordEncoder::new(&options, ctx)?;
+    let generated = GeneratedInput::new(&options, encoder.as_mut())?;
     let writes_stdout = options.tee.is_some() || options.report.is_some();
     let stdout = if writes_stdout { Some(BackgroundStdout::start(out)?) } else { None };
     let tracker = DeliveryTracker::new(&options, stdout.clone(), out)?;
@@ -95,7 +104,13 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
         follow::ship(&session, &options, &mut sink, &tracker, &shutdown, &mut stats.bytes)
     } else {
         spawn_monitors(&session, &options, &sink, &tracker, out);
-        read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out)
+        if let Some(notice) = options.traffic.notice() {
+            out.info(notice);
+        }
+        match generated {
+            Some(generated) => generated.run(&mut sink, &tracker, &shutdown, &mut stats, out),
+            None => read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out),
+        }
     };
     let is_interrupted = (stats.is_interrupted || shutdown.is_requested())
         && (stats.is_incomplete || sink.is_open());
@@ -142,7 +157,11 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
         )?;
     }
     written?;
-    if tracker.is_clean() && is_stdout_ok { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+    if !(tracker.is_clean() && is_stdout_ok) {
+        return Err(SilentExit(FAILED).into());
+    }
+    TrafficEvent::Finished.report();
+    Ok(())
 }
 
 /// Builds the client config, including the properties that flags set.
@@ -168,7 +187,7 @@ fn client_config(options: &Options, ctx: &Context) -> anyhow::Result<SessionConf
     Ok(config)
 }
 
-/// Starts the tasks that warn about stalled records and create deleted topics again.
+/// Starts the tasks that report on the delivery of records and create deleted topics again.
 fn spawn_monitors(
     session: &Session,
     options: &Options,
@@ -178,6 +197,9 @@ fn spawn_monitors(
 ) {
     let warn = warn_when_stalled(session.client.clone(), sink.setback(), tracker.clone(), out);
     session.enter(|| tokio::spawn(warn));
+    if TrafficEvent::is_expected() {
+        session.enter(|| tokio::spawn(report_first_record(tracker.clone())));
+    }
     // A transaction cannot outlive its topic.
     if options.txn.is_none() {
         let client = session.client.clone();
@@ -185,6 +207,15 @@ fn spawn_monitors(
             deleted_topics::create_again(client, sink.setback(), options.create.clone(), out);
         session.enter(|| tokio::spawn(create));
     }
+}
+
+/// Tells the launcher of a local cluster that its traffic works.
+async fn report_first_record(tracker: DeliveryTracker) {
+    const POLL_EVERY: Duration = Duration::from_millis(5);
+    while tracker.stored() == 0 {
+        tokio::time::sleep(POLL_EVERY).await;
+    }
+    TrafficEvent::Started.report();
 }
 
 /// Prints the counts. `bytes_len` is the size of the input.

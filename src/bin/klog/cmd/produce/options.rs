@@ -5,15 +5,18 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
+use encoding_rs::Encoding;
 use klog::client::ClientError;
 use klog::internal::records::input::{
     CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat,
 };
 use klog::internal::records::output::OutputFormat;
 use klog::internal::tools::follow::{FilePattern, LineSplitter};
+use klog::internal::tools::read::pipeline::Map;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::command::{CreateSpec, HeaderArg, InputType, ProduceArgs};
+use super::traffic::Traffic;
 use crate::error::Failure;
 use crate::output;
 
@@ -27,6 +30,10 @@ pub struct Options {
     pub follow: Vec<FilePattern>,
     pub splitter: LineSplitter,
     pub framing: Framing,
+    pub encoding: Option<&'static Encoding>,
+    pub columns: Option<Vec<String>>,
+    pub traffic: Traffic,
+    pub map: Option<Map>,
     /// How CSV cells spell numbers and dates.
     pub locale: CellLocale,
     pub key_schema: Option<String>,
@@ -44,7 +51,7 @@ pub struct Options {
     pub allows_ambiguous: bool,
     pub timestamp: Option<WallMs>,
     pub expired: OnExpired,
-    pub rate: Option<u32>,
+    pub rate: Option<f64>,
     pub create: Option<CreateSpec>,
     pub txn: Option<TxnOptions>,
     pub failed: Option<PathBuf>,
@@ -132,9 +139,10 @@ impl Options {
             )
             .into());
         }
-        if args.rate == Some(0) {
-            return Err(Failure::usage("--rate must be at least 1").into());
+        if args.columns.is_some() && !matches!(framing, Framing::Csv(_) | Framing::Tsv(_)) {
+            return Err(Failure::usage("--columns requires --input csv or tsv").into());
         }
+        let traffic = Traffic::new(&args, &framing)?;
 
         let input = input(&args)?;
         check_outputs(&args, &input, json)?;
@@ -161,7 +169,11 @@ impl Options {
             headers: args.header,
             empty_is_null: args.null,
             timestamp: args.timestamp,
-            rate: args.rate,
+            rate: args.rate.or(traffic.default_rate),
+            traffic,
+            map: args.map.as_deref().map(Map::parse).transpose()?,
+            encoding: args.encoding,
+            columns: args.columns,
             create: args.create,
             failed: args.failed,
             report,
@@ -265,7 +277,11 @@ fn txn(args: &ProduceArgs, topic: Option<&TopicName>) -> Result<Option<TxnOption
 }
 
 fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
+    // Generated values are JSON documents.
+    let is_json = matches!(args.input, Some(InputType::Json));
+    let input = args.input.or(args.traffic.generate.then_some(InputType::Json));
     let formats = given(&[
+        ("--generate", args.traffic.generate && !is_json),
         ("-J", args.json_lines),
         ("-f", args.format.is_some()),
         ("--input", args.input.is_some()),
@@ -296,7 +312,7 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
             })
             .transpose()
     };
-    Ok(match (args.input, &args.format) {
+    Ok(match (input, &args.format) {
         (Some(InputType::Csv), _) => Framing::Csv(fields),
         (Some(InputType::Tsv), _) => Framing::Tsv(fields),
         (Some(InputType::Json), _) => Framing::Json(fields),
@@ -318,16 +334,19 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
 fn locale(args: &ProduceArgs, framing: &Framing) -> Result<CellLocale, Failure> {
     let has_typed_cells =
         matches!(framing, Framing::Csv(_) | Framing::Tsv(_)) && args.value_schema.is_some();
-    let flags = given(&[
-        ("--decimal-mark", args.decimal_mark.is_some()),
+    let has_dates = has_typed_cells || args.timestamp_field.is_some();
+    let as_written = "without a schema, cells are stored as they are written";
+    if args.decimal_mark.is_some() && !has_typed_cells {
+        let message = "--decimal-mark requires --input csv or tsv, and --value-schema";
+        return Err(Failure::usage(message).hint(as_written));
+    }
+    let date_flags = given(&[
         ("--date-order", args.date_order.is_some()),
         ("--time-zone", args.time_zone.is_some()),
     ]);
-    if !has_typed_cells && let Some(flag) = flags.first() {
-        return Err(Failure::usage(format!(
-            "{flag} requires --input csv or tsv, and --value-schema"
-        ))
-        .hint("without a schema, cells are stored as they are written"));
+    if !has_dates && let Some(flag) = date_flags.first() {
+        let message = format!("{flag} requires --timestamp-field, or CSV with --value-schema");
+        return Err(Failure::usage(message).hint(as_written));
     }
     let time_zone = args.time_zone.as_deref().map(CellLocale::parse_time_zone).transpose()?;
     Ok(CellLocale { decimal_mark: args.decimal_mark, date_order: args.date_order, time_zone })

@@ -48,7 +48,10 @@ pub struct Origins {
 
 impl Origins {
     pub fn add_file(&mut self, first_number: u64, name: String) {
-        self.files.push((first_number, name));
+        // `--loop` starts the same file without end.
+        if self.files.last().is_none_or(|(_, last)| *last != name) {
+            self.files.push((first_number, name));
+        }
     }
 
     pub fn add_run(&mut self, run: LineRun) {

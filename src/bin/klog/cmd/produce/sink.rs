@@ -16,6 +16,7 @@ use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::encoding::RecordEncoder;
 use super::failed_file::without_leading_line_breaks;
+use super::map::RecordMapper;
 use super::options::Options;
 use super::recovery::RejectedRecords;
 use super::stdout::BackgroundStdout;
@@ -46,6 +47,7 @@ const MISSING_PARTITION_HINT: &str = "the input specifies partitions: repartitio
 pub struct Sink<'a> {
     session: &'a Session,
     options: &'a Options,
+    mapper: Option<RecordMapper<'a>>,
     encoder: Option<RecordEncoder>,
     producer: Producer,
     /// The writer for the topic on the command line, if there is one.
@@ -118,6 +120,7 @@ impl<'a> Sink<'a> {
         let mut sink = Sink {
             session,
             options,
+            mapper: RecordMapper::new(options),
             encoder,
             producer,
             fixed_writer: None,
@@ -128,7 +131,7 @@ impl<'a> Sink<'a> {
             has_shown_partition_hint: false,
             reports_timestamps: options.report.as_ref().is_some_and(OutputFormat::shows_time),
             rate_limiter: options.rate.map(|rate| RateLimiter {
-                period: Duration::from_secs(1) / rate,
+                period: Duration::from_secs_f64(1.0 / rate),
                 due: Instant::now(),
             }),
             is_open: false,
@@ -180,6 +183,7 @@ impl<'a> Sink<'a> {
     pub fn table_schema(&self) -> TableSchema {
         TableSchema {
             columns: self.value_schema().map(Schema::columns).unwrap_or_default(),
+            names: self.options.columns.clone(),
             locale: self.options.locale.clone(),
             allows_ambiguous: self.options.allows_ambiguous,
         }
@@ -216,8 +220,20 @@ impl<'a> Sink<'a> {
         shutdown: &ShutdownFd,
     ) -> anyhow::Result<()> {
         self.begin()?;
-        self.send(parsed, extra, input, number, shutdown)?;
-        self.open_records += 1;
+        if let Some(mapper) = &mut self.mapper {
+            let records = mapper.apply(parsed).unwrap_or_else(|reason| {
+                let input = without_leading_line_breaks(&self.options.framing, input);
+                self.tracker.reject_input(number, input, &reason);
+                Vec::new()
+            });
+            for record in &records {
+                self.send(record, extra, input, number, shutdown)?;
+                self.open_records += 1;
+            }
+        } else {
+            self.send(parsed, extra, input, number, shutdown)?;
+            self.open_records += 1;
+        }
         match self.options.txn.as_ref().and_then(|txn| txn.every) {
             Some(every) if self.open_records >= every => self.commit(shutdown),
             Some(_) | None => Ok(()),
@@ -497,9 +513,14 @@ impl<'a> Sink<'a> {
     /// Waits until the next record may be sent. Returns whether a shutdown was requested.
     pub fn pace(&mut self, shutdown: &ShutdownFd) -> anyhow::Result<bool> {
         self.flush_outputs();
-        let Some(RateLimiter { due, .. }) = self.rate_limiter else {
-            return Ok(shutdown.is_requested());
-        };
+        match self.next_due() {
+            Some(due) => self.wait_until(due, shutdown),
+            None => Ok(shutdown.is_requested()),
+        }
+    }
+
+    /// Sends the buffered records and waits until `due`. Returns whether a shutdown was requested.
+    pub fn wait_until(&self, due: Instant, shutdown: &ShutdownFd) -> anyhow::Result<bool> {
         while let Some(remaining) = due
             .checked_duration_since(Instant::now())
             .filter(|remaining| *remaining >= Duration::from_millis(1))
@@ -510,7 +531,7 @@ impl<'a> Sink<'a> {
                 return Ok(true);
             }
         }
-        Ok(false)
+        Ok(shutdown.is_requested())
     }
 
     /// Waits for all delivery results.
@@ -567,11 +588,12 @@ fn record_of<'r>(
 ) -> NewRecord<'r> {
     let input_partition =
         if options.has_partitioner { None } else { parsed.partition.and_then(PartitionIndex::new) };
+    let input_timestamp = if options.traffic.retimes { None } else { parsed.timestamp };
     NewRecord {
         key: parsed.key.as_deref().or(options.key.as_deref()),
         value: parsed.value.as_deref().filter(|value| !(options.empty_is_null && value.is_empty())),
         headers,
-        timestamp: options.timestamp.or(parsed.timestamp.map(WallMs)),
+        timestamp: options.timestamp.or(input_timestamp.map(WallMs)),
         partition: options.partition.or(input_partition),
     }
 }

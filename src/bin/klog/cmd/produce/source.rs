@@ -152,6 +152,11 @@ impl<'a> Source<'a> {
         self.reads_whole_chunks = !self.is_terminal;
     }
 
+    /// Converts the text from `encoding`. Call it before the first read.
+    pub fn set_encoding(&mut self, encoding: &'static encoding_rs::Encoding) {
+        self.decoder.set_text_encoding(encoding);
+    }
+
     pub fn is_terminal(&self) -> bool {
         self.is_terminal
     }

@@ -79,7 +79,19 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<KeepTopicsOutcome, ClusterError> {
         self.end_faults(program).await?;
+        self.home.stop_traffic();
+        let outcome = self.empty_and_seed(topics, environment, program, timeout).await;
+        let resumed = self.resume_traffic(program).await;
+        outcome.and_then(|outcome| resumed.map(|()| outcome))
+    }
 
+    async fn empty_and_seed(
+        &self,
+        topics: &[Topic],
+        environment: &Environment,
+        program: &Path,
+        timeout: Duration,
+    ) -> Result<KeepTopicsOutcome, ClusterError> {
         let mut aborted = BTreeSet::new();
         let deadline = Instant::now() + RETRY_TIMEOUT;
         let (existing, emptied) = loop {

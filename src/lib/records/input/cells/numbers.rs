@@ -1,6 +1,6 @@
 //! Reads numbers with a decimal point or a decimal comma, and with separators between thousands.
 
-use super::Readings;
+use crate::records::dates::Readings;
 
 /// The separators between thousands, apart from the decimal mark of the other convention.
 const GROUP_SEPARATORS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '\u{2019}'];
