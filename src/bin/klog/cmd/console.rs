@@ -65,7 +65,7 @@ struct ConsoleArgs {
     /// keystore or an encrypted key.
     #[arg(long, value_name = "FILE")]
     tls_cert: Option<String>,
-    /// PEM private key, if it is not in the --tls-cert file
+    /// PEM private key, if not in the --tls-cert file
     #[arg(long, value_name = "FILE")]
     tls_key: Option<String>,
     /// Schema registry
