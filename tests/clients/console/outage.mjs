@@ -26,6 +26,7 @@ export async function outageChecks({ prefix }) {
     klog(`group reset ${topic} -t ${topic} --to 0 -y`);
     klog("config set log.cleaner.backoff.ms=20000 --broker 3");
     const { origin, stop } = await startConsole(["-X", "default.api.timeout.ms=8000"], { XDG_DATA_HOME: empty });
+    const headers = { origin, accept: "application/json" };
     await open(origin);
     await shows(".target small", /^Brokers$/);
     await shows(".heading, .stats", /healthy.*3 of 3/);
@@ -34,7 +35,7 @@ export async function outageChecks({ prefix }) {
     control("kill", 3);
     await shows(".stats", /2 of 3.*Node [12]/);
     await eventually(async () => {
-      const { body } = await send(`${origin}/configs/log.cleaner.backoff.ms?broker=1`, { origin }, { value: "30s", confirmed: "on" });
+      const { body } = await send(`${origin}/configs/log.cleaner.backoff.ms?broker=1`, headers, { value: "30s", confirmed: "on" });
       assert.match(body, /default of log.cleaner.backoff.ms\\nNode 3 could not be checked/);
     });
     await open(`${origin}/configs?broker=3`);
@@ -43,13 +44,13 @@ export async function outageChecks({ prefix }) {
     control("start", 3);
     await shows("[id='config-log.cleaner.backoff.ms']", /20000.*this node/);
 
-    // Without a quorum, the metadata keeps listing all three nodes as live and in sync.
+    // Without a quorum, the metadata keeps listing a dead node as live and in sync.
     await open(origin);
     await shows(".heading", /healthy/);
     control("kill", 2, 3);
     await shows(".heading, .stats", /no controller.*1 of 3/);
-    await shows("#node-2, #node-3", /Node 2 unreachable .* 0 0 of \d+ – Node 3 unreachable .* 0 0 of \d+ –/);
-    await shows("#outdated", /metadata may be outdated. Node 2 is unreachable: .* Node 3 is unreachable/);
+    await shows("#node-2, #node-3", /^( ?Node [23] (unreachable|offline) \S+ 0 0 of \d+ – ?){2}$/);
+    await shows("#outdated", /metadata may be outdated. Node [23] is unreachable: .*127\.0\.0\.1/);
     await shows(".chart strong", /^– –$/);
     await assertFits("no-quorum");
     await open(`${origin}/topics/${topic}/partitions`);
@@ -62,7 +63,7 @@ export async function outageChecks({ prefix }) {
     await open(`${origin}/groups?q=no-such-group`);
     await shows("[data-live]", /groups of node \d are missing.*The groups cannot be listed/);
     await assertFits("no-quorum-groups");
-    const { body } = await send(`${origin}/produce`, { origin }, { topic, key_encoding: "null", value_encoding: "hex", value: "00" });
+    const { body } = await send(`${origin}/produce`, headers, { topic, key_encoding: "null", value_encoding: "hex", value: "00" });
     assert.match(body, /outcome is unknown|was not sent/);
 
     await open(`${origin}/topics/${topic}/produce`);

@@ -160,9 +160,9 @@ export async function schemaChecks({ origin, prefix }) {
     const server = await startConsole(["--registry", `http://127.0.0.1:${registry.address().port}`]);
     const form = { subject: "s", type: "avro", schema: '"string"' };
     const register = async () => (await send(`${server.origin}/schemas/register`, { origin: server.origin }, form)).body;
-    assert.match(await register(), /timed out.*Nothing was registered/);
+    assert.match(await register(), /timed out.*Nothing was registered/s);
     isDown = false;
-    assert.match(await register(), /timed out.*outcome is unknown/);
+    assert.match(await register(), /timed out.*outcome is unknown/s);
     await server.stop();
     registry.close();
   });

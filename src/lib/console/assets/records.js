@@ -181,7 +181,7 @@ function updateLinks() {
 /** @param {Event} event */
 async function loadDetail({ target: row }) {
   if (!(row instanceof HTMLDetailsElement) || !row.open) return;
-  if (isTail) stop("paused");
+  if (isTail && isRunning()) stop("paused");
   if (row.querySelector(".record-detail")) return;
   const url = urlOf(row.dataset.path ?? "");
   const detail = await request(url)
