@@ -25,7 +25,18 @@ pub(super) enum SyntaxError {
     TooDeep,
 }
 
+/// Learns the positions of values, in the order of the text. `name` is that of the quoted name of
+/// an object's member, and is empty for other values.
+pub(super) trait Observer {
+    fn scalar(&mut self, _name: Range<usize>, _value: Range<usize>) {}
+    fn open(&mut self, _name: Range<usize>, _start: usize) {}
+    fn close(&mut self, _end: usize) {}
+}
+
+impl Observer for () {}
+
 /// A cursor over JSON text.
+#[derive(Clone, Copy)]
 pub(super) struct Scanner<'a> {
     input: &'a [u8],
     /// The position after the last value, or of the error.
@@ -47,32 +58,9 @@ impl<'a> Scanner<'a> {
         Ok(&self.input[start..self.at])
     }
 
-    /// Moves past the opening bracket of a value that is nested in `depth` arrays and objects.
-    #[inline(always)]
-    pub fn enter(&mut self, depth: usize) -> Result<(), SyntaxError> {
-        if depth == DEPTH_MAX {
-            return Err(SyntaxError::TooDeep);
-        }
-        self.at += 1;
-        Ok(())
-    }
-
-    /// Moves to the next member or element. After the last, moves past `close` and returns false.
-    #[inline(always)]
-    pub fn has_child(&mut self, close: u8, is_first: bool) -> Result<bool, SyntaxError> {
-        if self.next_token()? == close {
-            self.at += 1;
-            return Ok(false);
-        }
-        if !is_first {
-            self.require("a comma or a closing bracket", |byte| byte == b',')?;
-        }
-        Ok(true)
-    }
-
     /// Moves past a member's name and colon, and returns the position of the quoted name.
     #[inline(always)]
-    pub fn member_name(&mut self) -> Result<Range<usize>, SyntaxError> {
+    fn member_name(&mut self) -> Result<Range<usize>, SyntaxError> {
         self.next_token()?;
         let start = self.at;
         self.skip_string()?;
@@ -87,21 +75,25 @@ impl<'a> Scanner<'a> {
         self.next_token().is_err()
     }
 
-    #[inline]
+    #[inline(always)]
     fn peek(&self) -> Result<u8, SyntaxError> {
         self.input.get(self.at).copied().ok_or(SyntaxError::Incomplete)
     }
 
     /// Skips whitespace and returns the next byte without consuming it.
-    #[inline]
+    #[inline(always)]
     pub fn next_token(&mut self) -> Result<u8, SyntaxError> {
-        while self.accept(is_whitespace) {
+        loop {
+            let byte = self.peek()?;
+            if byte > b' ' || !is_whitespace(byte) {
+                return Ok(byte);
+            }
             self.has_whitespace = true;
+            self.at += 1;
         }
-        self.peek()
     }
 
-    #[inline]
+    #[inline(always)]
     fn accept(&mut self, wanted: impl Fn(u8) -> bool) -> bool {
         let found = self.peek().is_ok_and(wanted);
         if found {
@@ -110,7 +102,7 @@ impl<'a> Scanner<'a> {
         found
     }
 
-    #[inline]
+    #[inline(always)]
     fn require(
         &mut self,
         what: &'static str,
@@ -121,13 +113,78 @@ impl<'a> Scanner<'a> {
     }
 
     /// Moves past a value that is nested in `depth` arrays and objects.
-    #[inline(always)]
     pub fn skip_value(&mut self, depth: usize) -> Result<(), SyntaxError> {
-        match self.next_token()? {
-            b'"' => self.skip_string(),
+        self.visit_value(depth, &mut ())
+    }
+
+    /// Like [`Scanner::skip_value`], and reports the value and each one in it to `observer`.
+    #[inline(never)]
+    pub fn visit_value(
+        &mut self,
+        depth: usize,
+        observer: &mut impl Observer,
+    ) -> Result<(), SyntaxError> {
+        // A copy whose address nothing takes stays in registers.
+        let mut scanner = *self;
+        let result = scanner.walk(DEPTH_MAX - depth, observer);
+        *self = scanner;
+        result
+    }
+
+    #[inline(always)]
+    fn walk(&mut self, depth_max: usize, observer: &mut impl Observer) -> Result<(), SyntaxError> {
+        // For each open bracket, whether the one around it is that of an object.
+        let mut outer_objects = [0_u64; DEPTH_MAX / 64];
+        let mut depth = 0;
+        let mut is_in_object = false;
+        loop {
+            let name = if is_in_object { self.member_name()? } else { 0..0 };
+            let first = self.next_token()?;
+            let start = self.at;
+            if matches!(first, b'{' | b'[') {
+                if depth == depth_max {
+                    return Err(SyntaxError::TooDeep);
+                }
+                let word = &mut outer_objects[depth / 64];
+                *word = *word << 1 | u64::from(is_in_object);
+                depth += 1;
+                is_in_object = first == b'{';
+                observer.open(name, start);
+                self.at += 1;
+                if self.next_token()? != if is_in_object { b'}' } else { b']' } {
+                    continue;
+                }
+            } else {
+                self.skip_scalar(first)?;
+                observer.scalar(name, start..self.at);
+            }
+
+            loop {
+                if depth == 0 {
+                    return Ok(());
+                }
+                if self.next_token()? == b',' {
+                    self.at += 1;
+                    break;
+                }
+                let close = if is_in_object { b'}' } else { b']' };
+                self.require("a comma or a closing bracket", |byte| byte == close)?;
+                observer.close(self.at);
+                depth -= 1;
+                let word = &mut outer_objects[depth / 64];
+                is_in_object = *word & 1 == 1;
+                *word >>= 1;
+            }
+        }
+    }
+
+    #[inline(always)]
+    fn skip_scalar(&mut self, first: u8) -> Result<(), SyntaxError> {
+        if first == b'"' {
+            return self.skip_string();
+        }
+        match first {
             b'-' | b'0'..=b'9' => self.skip_number(),
-            b'{' => self.skip_container(b'}', depth),
-            b'[' => self.skip_container(b']', depth),
             b't' => self.skip_literal("true"),
             b'f' => self.skip_literal("false"),
             b'N' | b'I' | b'/' => {
@@ -137,28 +194,34 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    #[inline(never)]
-    fn skip_container(&mut self, close: u8, depth: usize) -> Result<(), SyntaxError> {
-        self.enter(depth)?;
-        let mut is_first = true;
-        while self.has_child(close, is_first)? {
-            is_first = false;
-            if close == b'}' {
-                self.member_name()?;
-            }
-            self.skip_value(depth + 1)?;
-        }
-        Ok(())
-    }
-
     #[inline(always)] // most strings are short and have no escapes
     fn skip_string(&mut self) -> Result<(), SyntaxError> {
         self.require("a name in double quotes", |byte| byte == b'"')?;
+        self.skip_unescaped();
+        if self.accept(|byte| byte == b'"') {
+            return Ok(());
+        }
+        let mut scanner = *self;
+        let result = scanner.skip_escaped_string();
+        self.at = scanner.at;
+        result
+    }
+
+    #[inline(always)]
+    fn skip_unescaped(&mut self) {
+        while let Some(word) = self.input.get(self.at..self.at + 8).and_then(<[u8]>::first_chunk) {
+            let found = special_bytes(u64::from_le_bytes(*word));
+            if found != 0 {
+                self.at += found.trailing_zeros() as usize / 8;
+                return;
+            }
+            self.at += 8;
+        }
         self.at += unescaped_len(&self.input[self.at..]);
-        if self.accept(|byte| byte == b'"') { Ok(()) } else { self.skip_escaped_string() }
     }
 
     /// Moves past the rest of a string, from its first escape sequence.
+    #[inline(never)]
     fn skip_escaped_string(&mut self) -> Result<(), SyntaxError> {
         while self.accept(|byte| byte == b'\\') {
             if self.accept(|byte| byte == b'u') {
@@ -168,11 +231,12 @@ impl<'a> Scanner<'a> {
             } else {
                 self.require("an escape sequence", |byte| b"\"\\/bfnrt".contains(&byte))?;
             }
-            self.at += unescaped_len(&self.input[self.at..]);
+            self.skip_unescaped();
         }
         self.require("a closing quote", |byte| byte == b'"')
     }
 
+    #[inline(always)]
     fn skip_number(&mut self) -> Result<(), SyntaxError> {
         self.accept(|byte| byte == b'-');
         if !self.accept(|byte| byte == b'0') {
@@ -188,12 +252,14 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
+    #[inline(always)]
     fn skip_digits(&mut self) -> Result<(), SyntaxError> {
         self.require("a digit", |byte| byte.is_ascii_digit())?;
         while self.accept(|byte| byte.is_ascii_digit()) {}
         Ok(())
     }
 
+    #[inline(always)]
     fn skip_literal(&mut self, literal: &str) -> Result<(), SyntaxError> {
         for expected in literal.bytes() {
             self.require("a value", |byte| byte == expected)?;
@@ -210,11 +276,13 @@ pub(super) fn is_whitespace(byte: u8) -> bool {
 /// Returns the number of bytes before the first quote, backslash or control character.
 #[inline(always)]
 pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
-    len_before(bytes, |word| {
-        bytes_below(word, b' ')
-            | bytes_below(word ^ splat(b'"'), 1)
-            | bytes_below(word ^ splat(b'\\'), 1)
-    })
+    len_before(bytes, special_bytes)
+}
+
+/// Flipping one bit turns the quote into the space, right above the control characters.
+#[inline(always)]
+fn special_bytes(word: u64) -> u64 {
+    bytes_below(word ^ splat(b'"' ^ b' '), b' ' + 1) | bytes_below(word ^ splat(b'\\'), 1)
 }
 
 /// Returns whether `bytes` is exactly one JSON value in UTF-8.

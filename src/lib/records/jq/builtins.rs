@@ -190,7 +190,8 @@ fn to_entries<'a>(value: &Value<'a>) -> Outcome<'a> {
 }
 
 fn from_entries<'a>(entries: &Value<'a>) -> Outcome<'a> {
-    let mut members = Members::default();
+    let len = if let Value::Array(array) = entries { array.len() } else { 0 };
+    let mut members = Members::with_capacity(len);
     entries.for_each_child(&mut |_, entry| {
         let mut name = Value::Null;
         for candidate in ["key", "Key", "name", "Name"] {
@@ -198,9 +199,13 @@ fn from_entries<'a>(entries: &Value<'a>) -> Outcome<'a> {
                 name = paths::index(&entry, &candidate.into())?;
             }
         }
-        let has_value = has(&entry, &"value".into())?;
-        let value = paths::index(&entry, &if has_value { "value" } else { "Value" }.into())?;
-        members.insert(name.as_name()?, value)?;
+        let value = match &entry {
+            Value::Object(entry) => {
+                entry.get("value")?.map_or_else(|| entry.get("Value"), |value| Ok(Some(value)))?
+            }
+            _ => None,
+        };
+        members.insert(name.as_name()?, value.unwrap_or_default())?;
         Ok(())
     })?;
     Ok(members.into())

@@ -23,10 +23,22 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
             let time = assemble(&input, TimeZone::UTC, "mktime requires parsed datetime inputs")?;
             Ok(time.timestamp().as_second().into())
         },
-        ("strftime", 1) => |input, arguments| format(&input, &arguments[0], TimeZone::UTC),
-        ("strflocaltime", 1) => {
-            |input, arguments| format(&input, &arguments[0], TimeZone::system())
-        }
+        ("strftime", 1) => |input, arguments| {
+            format(
+                &input,
+                &arguments[0],
+                TimeZone::UTC,
+                "strftime/1 requires parsed datetime inputs",
+            )
+        },
+        ("strflocaltime", 1) => |input, arguments| {
+            format(
+                &input,
+                &arguments[0],
+                TimeZone::system(),
+                "strflocaltime/1 requires parsed datetime inputs",
+            )
+        },
         ("strptime", 1) => |input, arguments| parse(&input, &arguments[0]),
         _ => return None,
     })
@@ -74,10 +86,15 @@ fn assemble<'a>(value: &Value<'a>, zone: TimeZone, invalid: &'static str) -> Out
     time.map_err(|_| out_of_range())
 }
 
-fn format<'a>(value: &Value<'a>, format: &Value<'a>, zone: TimeZone) -> Outcome<'a> {
+fn format<'a>(
+    value: &Value<'a>,
+    format: &Value<'a>,
+    zone: TimeZone,
+    invalid: &'static str,
+) -> Outcome<'a> {
     let time = match value.as_f64() {
         Some(seconds) => at_second(seconds, zone)?,
-        None => assemble(value, zone, "strftime/1 requires parsed datetime inputs")?,
+        None => assemble(value, zone, invalid)?,
     };
     let text = format
         .as_str()

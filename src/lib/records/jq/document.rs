@@ -1,8 +1,10 @@
 //! An index of JSON text, from which values are built only when an expression reads them.
 
+use std::ops::Range;
+
 use super::number::Number;
 use super::value::{Array, Object, Text, Value};
-use crate::records::json::{self, Scanner, SyntaxError};
+use crate::records::json::{self, Observer, Scanner, SyntaxError};
 
 /// Valid JSON and the position of each value in it.
 pub(super) struct Document<'a> {
@@ -15,7 +17,7 @@ pub(super) struct Document<'a> {
 
 #[derive(Clone, Copy)]
 struct Entry {
-    /// The quoted name of an object's member. Empty and at `start` for other values.
+    /// The quoted name of an object's member. Empty for other values.
     name_start: u32,
     name_end: u32,
     start: u32,
@@ -34,63 +36,17 @@ pub(super) struct Node<'a> {
 impl<'a> Document<'a> {
     /// Accepts what [`json::is_valid`] does. `text` is shorter than 4 GiB, like any record.
     pub fn parse(text: &'a str) -> Result<Document<'a>, SyntaxError> {
-        let mut document = Document {
-            text,
-            entries: Vec::with_capacity(text.len() / 12 + 1),
-            depth: 0,
-            has_escapes: memchr::memchr(b'\\', text.as_bytes()).is_some(),
-        };
         let mut scanner = Scanner::new(text.as_bytes());
-        document.add_value(&mut scanner, None, 0)?;
+        // Plain text fails at once, and needs no memory.
+        let capacity = if text.starts_with(['{', '[']) { text.len() / 10 } else { 0 };
+        let entries = Vec::with_capacity(capacity);
+        let mut indexer = Indexer { entries, open: 0, depth: 0, depth_max: 0 };
+        scanner.visit_value(0, &mut indexer)?;
         if !scanner.is_at_end() {
             return Err(SyntaxError::Expected("the end of the text"));
         }
-        Ok(document)
-    }
-
-    #[inline(always)]
-    fn add_value(
-        &mut self,
-        scanner: &mut Scanner<'_>,
-        name: Option<(u32, u32)>,
-        depth: usize,
-    ) -> Result<(), SyntaxError> {
-        let first = scanner.next_token()?;
-        let start = scanner.at as u32;
-        let (name_start, name_end) = name.unwrap_or((start, start));
-        let mut entry = Entry { name_start, name_end, start, end: 0, next: 0 };
-        if matches!(first, b'{' | b'[') {
-            self.entries.push(entry);
-            return self.add_children(scanner, first == b'{', depth);
-        }
-        scanner.skip_value(depth)?;
-        entry.end = scanner.at as u32;
-        entry.next = self.entries.len() as u32 + 1;
-        self.entries.push(entry);
-        Ok(())
-    }
-
-    /// Adds the contents of the last entry.
-    #[inline(never)]
-    fn add_children(
-        &mut self,
-        scanner: &mut Scanner<'_>,
-        is_object: bool,
-        depth: usize,
-    ) -> Result<(), SyntaxError> {
-        let index = self.entries.len() - 1;
-        self.depth = self.depth.max(depth + 1);
-        scanner.enter(depth)?;
-        let mut is_first = true;
-        while scanner.has_child(if is_object { b'}' } else { b']' }, is_first)? {
-            is_first = false;
-            let name = if is_object { Some(scanner.member_name()?) } else { None };
-            let name = name.map(|range| (range.start as u32, range.end as u32));
-            self.add_value(scanner, name, depth + 1)?;
-        }
-        self.entries[index].end = scanner.at as u32;
-        self.entries[index].next = self.entries.len() as u32;
-        Ok(())
+        let has_escapes = memchr::memchr(b'\\', text.as_bytes()).is_some();
+        Ok(Document { text, entries: indexer.entries, depth: indexer.depth_max, has_escapes })
     }
 
     pub fn root(&self) -> Node<'_> {
@@ -184,7 +140,11 @@ impl<'a> Node<'a> {
         let mut gaps = Vec::new();
         let mut end = self.entry().start;
         for child in self.children().map(Node::entry) {
-            gaps.push((self.slice(end, child.name_start), self.slice(child.name_end, child.start)));
+            gaps.push(if child.name_end == 0 {
+                (self.slice(end, child.start), "")
+            } else {
+                (self.slice(end, child.name_start), self.slice(child.name_end, child.start))
+            });
             end = child.end;
         }
         (gaps, self.slice(end, self.entry().end))
@@ -209,5 +169,50 @@ impl<'a> Node<'a> {
         } else {
             Text::Borrowed(&quoted[1..quoted.len() - 1])
         }
+    }
+}
+
+struct Indexer {
+    entries: Vec<Entry>,
+    /// The innermost open entry. Until it is closed, its `next` is the entry around it.
+    open: u32,
+    depth: usize,
+    depth_max: usize,
+}
+
+impl Indexer {
+    #[inline(always)]
+    fn push(&mut self, name: Range<usize>, value: Range<usize>, next: u32) {
+        self.entries.push(Entry {
+            name_start: name.start as u32,
+            name_end: name.end as u32,
+            start: value.start as u32,
+            end: value.end as u32,
+            next,
+        });
+    }
+}
+
+impl Observer for Indexer {
+    #[inline(always)]
+    fn scalar(&mut self, name: Range<usize>, value: Range<usize>) {
+        self.push(name, value, self.entries.len() as u32 + 1);
+    }
+
+    #[inline(always)]
+    fn open(&mut self, name: Range<usize>, start: usize) {
+        let outer = std::mem::replace(&mut self.open, self.entries.len() as u32);
+        self.push(name, start..start, outer);
+        self.depth += 1;
+        self.depth_max = self.depth_max.max(self.depth);
+    }
+
+    #[inline(always)]
+    fn close(&mut self, end: usize) {
+        let next = self.entries.len() as u32;
+        let entry = &mut self.entries[self.open as usize];
+        entry.end = end as u32;
+        self.open = std::mem::replace(&mut entry.next, next);
+        self.depth -= 1;
     }
 }

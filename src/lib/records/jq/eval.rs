@@ -3,7 +3,7 @@
 
 use super::exception::{Exception, Outcome};
 use super::expr::{Binder, Computation, Expr, Kind};
-use super::operators::equals;
+use super::operators::{equals, test};
 use super::paths;
 use super::stack::StackBase;
 use super::value::Value;
@@ -37,8 +37,11 @@ pub(super) trait Item<'a>: Clone {
 
     fn value(&self) -> &Value<'a>;
 
+    /// Fails if parts of the item need a path, and it has none.
+    fn require_path(&self, template: &'static str, key: Option<&Value<'a>>) -> Flow<'a>;
+
     /// Returns the part `child` of this item, at `key`.
-    fn child(&self, key: &Value<'a>, child: Value<'a>) -> Outcome<'a, Self>;
+    fn child(&self, key: &Value<'a>, child: Value<'a>) -> Self;
 
     /// Runs `compute` on the value, and turns its outputs into items.
     fn compute(
@@ -180,7 +183,7 @@ impl<'a> Evaluator<'a> {
         Ok(())
     }
 
-    /// Returns the last output.
+    /// Returns the output of an expression that has at most one.
     pub fn single<T: Item<'a>>(
         &self,
         expr: &'a Expr,
@@ -195,7 +198,8 @@ impl<'a> Evaluator<'a> {
         Ok(output)
     }
 
-    /// Like [`Evaluator::single`], but leaves the input to the caller.
+    /// Like [`Evaluator::single`], but leaves the input to the caller. The commonest conditions
+    /// need no callback.
     #[inline]
     pub fn peek(
         &self,
@@ -203,9 +207,22 @@ impl<'a> Evaluator<'a> {
         env: Env<'_, 'a>,
         input: &Value<'a>,
     ) -> Outcome<'a, Option<Value<'a>>> {
+        self.check_stack()?;
         match &expr.kind {
             Kind::Members(names) => self.members(names, input),
             Kind::Compute(Computation::Literal(literal)) => Ok(Some(literal.value())),
+            Kind::Compute(Computation::Compare(left, operator, right)) => {
+                let Some(right) = self.peek(right, env, input)? else { return Ok(None) };
+                let Some(left) = self.peek(left, env, input)? else { return Ok(None) };
+                Ok(Some(Value::Bool(test(&left, *operator, &right)?)))
+            }
+            Kind::Compute(Computation::Builtin(builtin, arguments)) if arguments.len() == 1 => {
+                let Some(argument) = self.peek(&arguments[0], env, input)? else { return Ok(None) };
+                builtin(input.clone(), &[argument])?.within_limits().map(Some)
+            }
+            Kind::Pipe(first, next) => {
+                self.peek(first, env, input)?.map_or(Ok(None), |value| self.peek(next, env, &value))
+            }
             _ => self.single(expr, env, input.clone()),
         }
     }
@@ -285,7 +302,9 @@ impl<'a> Evaluator<'a> {
         if T::HAS_PATH && self.is_kept_value(item.value(), key.as_str()) {
             return Ok(None);
         }
-        item.child(key, paths::index(item.value(), key)?).map(Some)
+        let template = "Invalid path expression near attempt to access element %j of %j";
+        item.require_path(template, Some(key))?;
+        Ok(Some(item.child(key, paths::index(item.value(), key)?)))
     }
 
     /// Returns whether this member is the value of a tombstone that stays one.
@@ -421,8 +440,12 @@ impl<'a> Item<'a> for Value<'a> {
         self
     }
 
-    fn child(&self, _: &Value<'a>, child: Value<'a>) -> Outcome<'a> {
-        Ok(child)
+    fn require_path(&self, _: &'static str, _: Option<&Value<'a>>) -> Flow<'a> {
+        Ok(())
+    }
+
+    fn child(&self, _: &Value<'a>, child: Value<'a>) -> Value<'a> {
+        child
     }
 
     #[inline(always)]
@@ -442,13 +465,16 @@ impl<'a> Item<'a> for Located<'a> {
         &self.value
     }
 
-    fn child(&self, key: &Value<'a>, child: Value<'a>) -> Outcome<'a, Self> {
-        let Some(path) = &self.path else {
-            let template = "Invalid path expression near attempt to access element %j of %j";
-            return Err(Exception::error(template, &[key, &self.value]));
-        };
-        let path = [path.as_slice(), std::slice::from_ref(key)].concat();
-        Ok(Located { value: child, path: Some(path) })
+    fn require_path(&self, template: &'static str, key: Option<&Value<'a>>) -> Flow<'a> {
+        if self.path.is_some() {
+            return Ok(());
+        }
+        Err(Exception::error(template, &Vec::from_iter(key.into_iter().chain([&self.value]))))
+    }
+
+    fn child(&self, key: &Value<'a>, child: Value<'a>) -> Self {
+        let path = self.path.as_deref().map(|path| [path, std::slice::from_ref(key)].concat());
+        Located { value: child, path }
     }
 
     /// As in jq, an output that is the input again keeps its path.
@@ -496,5 +522,6 @@ pub(super) fn is_single<'a>(expr: &'a Expr, env: Env<'_, 'a>) -> bool {
 }
 
 fn iterate<'a, T: Item<'a>>(item: &T, emit: Emit<'_, 'a, T>) -> Flow<'a> {
-    item.value().for_each_child(&mut |key, child| emit(item.child(&key, child)?))
+    item.require_path("Invalid path expression near attempt to iterate through %j", None)?;
+    item.value().for_each_child(&mut |key, child| emit(item.child(&key, child)))
 }

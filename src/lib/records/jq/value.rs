@@ -381,7 +381,7 @@ impl Guard {
 }
 
 impl<'a> Members<'a> {
-    fn with_capacity(capacity: usize) -> Members<'a> {
+    pub fn with_capacity(capacity: usize) -> Members<'a> {
         let map = IndexMap::with_capacity_and_hasher(capacity, Default::default());
         Members { map, ..Members::default() }
     }
