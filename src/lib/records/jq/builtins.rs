@@ -45,7 +45,8 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
         },
         ("_flatten", 1) => |input, arguments| {
             let mut items = Items::default();
-            flatten(&input, number(&arguments[0])?, &mut items)?;
+            let invalid = || Exception::fatal("the depth %v is not a number", &[&arguments[0]]);
+            flatten(&input, arguments[0].as_f64().ok_or_else(invalid)?, &mut items)?;
             Ok(items.into())
         },
         ("sort", 0) => |input, _| sorted(&input, None),

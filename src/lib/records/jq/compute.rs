@@ -256,7 +256,7 @@ fn range<'a>(mut next: Value<'a>, end: &Value<'a>, emit: Emit<'_, 'a>) -> Flow<'
         let (Value::Number(number), Value::Number(end)) = (&next, end) else {
             return Err(Exception::error("Range bounds must be numeric", &[]));
         };
-        if number.compare(end).is_ge() {
+        if number.compare(end).is_ge() && !end.to_f64().is_nan() {
             return Ok(());
         }
         emit(next.clone())?;

@@ -1,8 +1,8 @@
 //! Works out which parts of its input a jq expression can observe, and so must be decoded.
 //!
 //! The analysis runs backwards, from what is needed of a term's outputs to what is needed of its
-//! input. Only indexing by a literal name and tests for truth need less than a whole value. Any term
-//! that is not known here needs its whole input.
+//! input. Only indexing by a literal name and tests for truth need less than a whole value. Any
+//! term that is not known here needs its whole input.
 
 use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{BinaryOp, Pattern};

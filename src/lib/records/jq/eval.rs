@@ -485,7 +485,7 @@ impl<'a> Item<'a> for Located<'a> {
     ) -> Flow<'a> {
         compute(self.value.clone(), &mut |value| {
             let is_input = match value {
-                Value::Null | Value::Bool(_) => equals(&value, &self.value),
+                Value::Null | Value::Bool(_) | Value::Number(_) => equals(&value, &self.value),
                 _ => value.is(&self.value),
             };
             emit(Located { value, path: self.path.clone().filter(|_| is_input) })

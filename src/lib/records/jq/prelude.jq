@@ -73,7 +73,7 @@ def walk(f):
 def paths: path(.[]? | ..);
 def paths(test): path(.. | select(test)) | select(. != []);
 def pick(f): . as $whole | reduce path(f) as $path (null; setpath($path; $whole | getpath($path)));
-def INDEX(rows; key): reduce rows as $row ({}; setpath([$row | key | tostring]; $row));
+def INDEX(rows; key): reduce (rows | {(key | tostring): .}) as $entry ({}; . + $entry);
 def INDEX(key): INDEX(.[]; key);
 def JOIN($index; rows; key): rows | [., $index[key]];
 def JOIN($index; rows; key; f): JOIN($index; rows; key) | f;

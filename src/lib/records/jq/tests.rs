@@ -338,8 +338,10 @@ fn nothing_overflows_the_stack() {
         assert_fails(run(code, deep.as_bytes()), cause);
     }
     // The deepest value, walked at the deepest point of a recursion.
-    let code = "reduce range(599) as $i (0; {a: .}) as $v
-        | def f: [$v == $v, ($v | tojson, . * ., contains($v), setpath([range(599) | \"a\"]; 1))] + [[[[[[[[f]]]]]]]]; f";
-    assert!(run(code, b"").is_err());
+    let code = r#"reduce range(599) as $i (0; {a: .}) as $v
+        | def f: ($v | . == ., tojson, . * ., contains($v), setpath([range(599) | "a"]; 1) | empty),
+            [[[[[[[[f]]]]]]]];
+        f"#;
+    assert_fails(run(code, b""), "recurses too deeply");
     assert_eq!(run("0 | until(. == 1e5; . + 1)", b"").as_deref(), Ok("100000"));
 }

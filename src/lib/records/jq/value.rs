@@ -128,9 +128,10 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Returns whether both are the same array or object, not only equal ones.
+    /// Returns whether both are the same string, array or object, not only equal ones.
     pub fn is(&self, other: &Value<'a>) -> bool {
         match (self, other) {
+            (Value::String(a), Value::String(b)) => std::ptr::eq::<str>(&**a, &**b),
             (Value::Array(Array::Parsed(a)), Value::Array(Array::Parsed(b)))
             | (Value::Object(Object::Parsed(a)), Value::Object(Object::Parsed(b))) => a.is(*b),
             (Value::Array(Array::Built(a)), Value::Array(Array::Built(b))) => Rc::ptr_eq(a, b),
