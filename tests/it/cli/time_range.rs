@@ -78,7 +78,7 @@ fn a_late_record_is_found_behind_any_number_of_newer_ones() {
         check_keys(&node, &[&["-o", &range], flags].concat(), "h1 h3 ");
     }
     ok(&node, &["topic", "create", "u", "-c", "retention.ms=-1"], b"");
-    ok(&node, &["topic", "copy", "t", "u", "-o", &range], b"");
+    ok(&node, &["topic", "copy", "t", "u", "--append", "-o", &range], b"");
     check(&node, &["consume", "u", "-e", "-f", "%k "], "h1 h3 ");
     let console = Console::start(&node);
     let body = console.get(&format!("/topics/t/export?format=csv&from=@{}&to=@{}", ms(0), ms(5)));
@@ -128,7 +128,9 @@ fn the_console_selects_the_same_records() {
     let console = Console::start(&node);
     for path in ["export?format=jsonl", "scan?", "scan?before=0-99"] {
         let body = console.get(&format!("/topics/t/{path}&from=@{}&to=@{}", ms(1), ms(5)));
-        let shown: Vec<i64> = (0..10).filter(|hour| body.contains(&format!("h{hour}"))).collect();
+        // A random topic id may contain a key, but not its value.
+        let shown: Vec<i64> =
+            (0..10).filter(|hour| body.contains(&format!(":{}}}", ms(*hour)))).collect();
         assert_eq!(shown, [1, 2, 3], "{path}: {body}");
     }
 }

@@ -152,7 +152,8 @@ impl Search {
                 self.observe(batch.offsets().start, min_ms >= end_ms);
                 continue;
             }
-            let _ = batch.decompress()?.for_each(&mut |record| {
+            let batch = batch.decompress()?;
+            let _ = batch.for_each(&mut |record| {
                 self.observe(record.offset, record.timestamp.is_some_and(|time| time.0 >= end_ms));
                 ControlFlow::<()>::Continue(())
             })?;

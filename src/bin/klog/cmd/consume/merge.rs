@@ -116,7 +116,8 @@ impl Queue {
             if self.items_bytes > bytes_min {
                 return Ok(Some(start));
             }
-            let flow = batch.decompress()?.for_each(&mut |record| {
+            let batch = batch.decompress()?;
+            let flow = batch.for_each(&mut |record| {
                 if record.offset >= *end {
                     return ControlFlow::Break(None);
                 }

@@ -220,7 +220,8 @@ fn fill_from(fetched: &Fetched, records: &mut [OwnedRecord]) -> anyhow::Result<(
         if records.get(index).is_none_or(|record| record.offset >= offsets.end) {
             continue;
         }
-        let _ = batch.decompress()?.for_each(&mut |record| {
+        let batch = batch.decompress()?;
+        let _ = batch.for_each(&mut |record| {
             while records.get(index).is_some_and(|wanted| wanted.offset < record.offset) {
                 index += 1;
             }

@@ -111,7 +111,10 @@ impl<T: Match> Tail<T> {
                 oldest.0 = key;
             }
         }
-        newest.peek().filter(|_| newest.len() == self.count).map(|oldest| oldest.0)
+        if newest.len() < self.count {
+            return None;
+        }
+        newest.peek().map(|oldest| oldest.0)
     }
 
     /// Returns the current window of a partition, to add its matches to.
