@@ -50,7 +50,7 @@ use crate::records::ToolError;
 /// A compiled jq expression. Its input is the record's `jsonl` envelope.
 ///
 /// Evaluation is not sandboxed: an expression can read the environment, loop forever or exhaust
-/// the memory. It needs a stack of 2 MiB.
+/// the memory. Optimised, it needs at most 2 MiB of stack.
 #[derive(Clone)]
 pub struct JqFilter {
     compiled: Arc<Compiled>,

@@ -37,8 +37,9 @@ pub(super) trait Item<'a>: Clone {
 
     fn value(&self) -> &Value<'a>;
 
-    /// Fails if parts of the item need a path, and it has none.
-    fn require_path(&self, template: &'static str, key: Option<&Value<'a>>) -> Flow<'a>;
+    /// Returns false for a computed value in a path expression. Its parts cannot be edited, and
+    /// `?` does not hide that.
+    fn has_place(&self) -> bool;
 
     /// Returns the part `child` of this item, at `key`.
     fn child(&self, key: &Value<'a>, child: Value<'a>) -> Self;
@@ -120,12 +121,18 @@ impl<'a> Evaluator<'a> {
             Kind::Index { base, key, is_optional } => {
                 self.with(key, env, input, &mut |input, key| {
                     self.run(base, env, input, &mut |item| match self.index(&item, &key) {
-                        Err(error) if *is_optional && error.is_catchable() => Ok(()),
+                        Err(error) if *is_optional && error.is_catchable() && item.has_place() => {
+                            Ok(())
+                        }
                         child => child?.map_or(Ok(()), &mut *emit),
                     })
                 })
             }
-            Kind::Iterate { is_optional: true } if !input.value().is_container() => Ok(()),
+            Kind::Iterate { is_optional: true }
+                if !input.value().is_container() && input.has_place() =>
+            {
+                Ok(())
+            }
             Kind::Iterate { .. } => iterate(&input, emit),
             Kind::GetPath(path) => self.with(path, env, input, &mut |mut item, path| {
                 for key in paths::keys_of(&path)? {
@@ -302,8 +309,10 @@ impl<'a> Evaluator<'a> {
         if T::HAS_PATH && self.is_kept_value(item.value(), key.as_str()) {
             return Ok(None);
         }
-        let template = "Invalid path expression near attempt to access element %j of %j";
-        item.require_path(template, Some(key))?;
+        if !item.has_place() {
+            let template = "Invalid path expression near attempt to access element %j of %j";
+            return Err(Exception::error(template, &[key, item.value()]));
+        }
         Ok(Some(item.child(key, paths::index(item.value(), key)?)))
     }
 
@@ -440,8 +449,8 @@ impl<'a> Item<'a> for Value<'a> {
         self
     }
 
-    fn require_path(&self, _: &'static str, _: Option<&Value<'a>>) -> Flow<'a> {
-        Ok(())
+    fn has_place(&self) -> bool {
+        true
     }
 
     fn child(&self, _: &Value<'a>, child: Value<'a>) -> Value<'a> {
@@ -465,11 +474,8 @@ impl<'a> Item<'a> for Located<'a> {
         &self.value
     }
 
-    fn require_path(&self, template: &'static str, key: Option<&Value<'a>>) -> Flow<'a> {
-        if self.path.is_some() {
-            return Ok(());
-        }
-        Err(Exception::error(template, &Vec::from_iter(key.into_iter().chain([&self.value]))))
+    fn has_place(&self) -> bool {
+        self.path.is_some()
     }
 
     fn child(&self, key: &Value<'a>, child: Value<'a>) -> Self {
@@ -485,7 +491,7 @@ impl<'a> Item<'a> for Located<'a> {
     ) -> Flow<'a> {
         compute(self.value.clone(), &mut |value| {
             let is_input = match value {
-                Value::Null | Value::Bool(_) | Value::Number(_) => equals(&value, &self.value),
+                Value::Null | Value::Bool(_) => equals(&value, &self.value),
                 _ => value.is(&self.value),
             };
             emit(Located { value, path: self.path.clone().filter(|_| is_input) })
@@ -522,6 +528,9 @@ pub(super) fn is_single<'a>(expr: &'a Expr, env: Env<'_, 'a>) -> bool {
 }
 
 fn iterate<'a, T: Item<'a>>(item: &T, emit: Emit<'_, 'a, T>) -> Flow<'a> {
-    item.require_path("Invalid path expression near attempt to iterate through %j", None)?;
+    if !item.has_place() {
+        let template = "Invalid path expression near attempt to iterate through %j";
+        return Err(Exception::error(template, &[item.value()]));
+    }
     item.value().for_each_child(&mut |key, child| emit(item.child(&key, child)))
 }

@@ -240,13 +240,23 @@ fn translate(source: &str, end_anchor: &str, ignores_case: bool) -> Result<Strin
     while let Some(first) = rest.chars().next() {
         let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
         let (len, replacement) = match (rest.as_bytes(), class_start) {
-            ([b'\\', b'h' | b'H', ..], _) => return Err(r"\h is not supported".to_owned()),
+            ([b'\\', b'h' | b'H' | b'u' | b'U' | b'v', ..], _) | ([b'}', b'+', ..], None) => {
+                return Err(format!("{} is not supported", &rest[..2]));
+            }
+            ([b'\\', b'd' | b's' | b'w', b'-', ..], Some(_)) => {
+                out += &rest[..2];
+                (3, Some(r"\-"))
+            }
             ([b'\\', _, b'{', ..], _) if rest[1..].starts_with(['p', 'P', 'x']) => {
                 (through("}"), None)
             }
             ([b'\\', b'k' | b'g', b'<', ..], None) => (through(">"), None),
             ([b'\\', ..], _) => (1 + rest[1..].chars().next().map_or(0, char::len_utf8), None),
-            ([b'[', b':', ..], Some(_)) => (through(":]"), None),
+            ([b'[', b':', ..], Some(_)) => {
+                let len = through(":]");
+                out += &unicode_class(&rest[..len])?;
+                (len, Some(""))
+            }
             ([b'[', ..], Some(_)) => (1, Some(r"\[")),
             ([b'&', ..], Some(_)) => (1, Some(r"\&")),
             ([b'~', ..], Some(_)) => (1, Some(r"\~")),
@@ -264,6 +274,7 @@ fn translate(source: &str, end_anchor: &str, ignores_case: bool) -> Result<Strin
             }
             ([b'(', b'?', b'<', name, ..], None) if !b"=!".contains(name) => (through(">"), None),
             ([b'(', b'?', b'#', ..], None) => (through(")"), None),
+            ([b'{', b',', ..], None) => (1, Some(r"\{")),
             ([b'$', ..], None) => (1, Some(end_anchor)),
             // The one common character that folds to two.
             _ if ignores_case && first == 'ß' => (2, Some("(?:ß|ss)")),
@@ -278,6 +289,27 @@ fn translate(source: &str, end_anchor: &str, ignores_case: bool) -> Result<Strin
         rest = &rest[len..];
     }
     Ok(out)
+}
+
+/// Translates a POSIX class such as `[:alpha:]`, which fancy-regex limits to ASCII.
+fn unicode_class(class: &str) -> Result<String, String> {
+    let items = match class.trim_matches(['[', ':', '^', ']']) {
+        "ascii" | "xdigit" => return Ok(class.to_owned()),
+        "alnum" => r"\p{Alphabetic}\d",
+        "alpha" => r"\p{Alphabetic}",
+        "blank" => r"\p{Zs}\t",
+        "cntrl" => r"\p{Cc}",
+        "digit" => r"\d",
+        "graph" => r"\p{L}\p{M}\p{N}\p{P}\p{S}\p{Cf}\p{Co}",
+        "lower" => r"\p{Lowercase}",
+        "print" => r"\p{L}\p{M}\p{N}\p{P}\p{S}\p{Cf}\p{Co}\p{Zs}",
+        "punct" => r"\p{P}\p{S}",
+        "space" => r"\s",
+        "upper" => r"\p{Uppercase}",
+        "word" => r"\w",
+        _ => return Err(format!("unknown class {class}")),
+    };
+    Ok(format!("[{}{items}]", if class.starts_with("[:^") { "^" } else { "" }))
 }
 
 /// One match.

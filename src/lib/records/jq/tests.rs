@@ -342,6 +342,9 @@ fn nothing_overflows_the_stack() {
         | def f: ($v | . == ., tojson, . * ., contains($v), setpath([range(599) | "a"]; 1) | empty),
             [[[[[[[[f]]]]]]]];
         f"#;
-    assert_fails(run(code, b""), "recurses too deeply");
+    // Frames are several times larger without optimisation.
+    let stack_bytes = if cfg!(debug_assertions) { 4 << 20 } else { 2 << 20 };
+    let thread = std::thread::Builder::new().stack_size(stack_bytes).spawn(|| run(code, b""));
+    assert_fails(thread.expect("starts").join().expect("ends"), "recurses too deeply");
     assert_eq!(run("0 | until(. == 1e5; . + 1)", b"").as_deref(), Ok("100000"));
 }
