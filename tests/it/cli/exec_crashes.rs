@@ -9,12 +9,12 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 
+use crate::support::brokers::Brokers;
 use crate::support::sandbox::Sandbox;
 use crate::support::serve_cluster::ServeCluster;
 use crate::support::system::KillOnDrop;
 use crate::support::{TEST_TIMEOUT, until};
 
-const KAFKA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches/compare/kafka");
 const PARTITIONS: usize = 4;
 /// The records of each partition in each round.
 const RECORDS: usize = 25;
@@ -29,31 +29,6 @@ const SCRIPT: &str = r#"
     [ "$value" = "$KLOG_RECORD_PARTITION-$KLOG_RECORD_OFFSET" ] || exit 127
     echo "end $KLOG_RECORD_PARTITION $KLOG_RECORD_OFFSET" >> log
 "#;
-
-enum Brokers {
-    Klog(ServeCluster),
-    Kafka,
-}
-
-impl Brokers {
-    fn kill(&mut self, id: i32) {
-        match self {
-            Brokers::Klog(cluster) => cluster.end(&[id], Signal::SIGKILL),
-            Brokers::Kafka => control_kafka("kill", id),
-        }
-    }
-
-    fn start(&mut self, id: i32) {
-        match self {
-            Brokers::Klog(cluster) => cluster.start(&[id]),
-            Brokers::Kafka => control_kafka("start", id),
-        }
-    }
-}
-
-fn control_kafka(action: &str, id: i32) {
-    assert!(Command::new(KAFKA).args([action, &id.to_string()]).status().unwrap().success());
-}
 
 #[derive(Clone, Copy, Debug)]
 enum Victim {

@@ -4,6 +4,7 @@ mod avro_files;
 mod browse;
 mod consume;
 mod consumer_protocol;
+mod copy_crashes;
 mod csv;
 mod exec;
 mod exec_crashes;

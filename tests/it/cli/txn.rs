@@ -553,11 +553,7 @@ fn transactional_copy_resumes() {
         &["existing topic 'another'"],
     );
     let output = klog(&node, &["topic", "copy", "source", "target", "--txn", "other"], b"");
-    assert_exit(
-        &output,
-        1,
-        &["'target' already exists", "its offsets expired (offsets.retention.minutes)"],
-    );
+    assert_exit(&output, 1, &["'target' already exists", "no earlier run copied into it"]);
     assert_exit(
         &klog(&node, &["topic", "copy", "source", "another", "--txn", "other", "--append"], b""),
         0,

@@ -1,4 +1,4 @@
-//! `klog mirror`.
+//! `klog mirror` and `klog topic copy`.
 
 mod changes;
 mod configs;
@@ -7,3 +7,4 @@ mod loops;
 mod progress;
 mod retention;
 mod schemas;
+mod transform;

@@ -5,6 +5,7 @@
 pub mod allocator;
 pub mod assignment;
 pub mod blocking_producer;
+pub mod brokers;
 pub mod cli;
 mod configs;
 pub mod console;
