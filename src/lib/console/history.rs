@@ -18,7 +18,7 @@ const PARTITIONS_PER_SECOND: usize = 2000;
 const GROUPS_PER_SECOND: usize = 50;
 const PERIOD_SECONDS_MAX: usize = 30;
 /// A sample that takes longer is waiting for a broker that does not respond.
-const SAMPLE_TIME_MAX: Duration = Duration::from_secs(3);
+const SAMPLE_TIME_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub struct History {

@@ -146,11 +146,11 @@ async function start() {
       setText("#scan-warnings", event.warnings.join("\n"));
       find("#no-rows").hidden = rows.hasChildNodes() || !(position || (event.done && (isTail || !event.next)));
       if (!position) showProgress(event);
+      if (isTail) silence = setTimeout(() => signal.aborted || setState("scanning", "Waiting for the brokers…"), SILENCE_MS);
       if (!isTail || !event.done) continue;
 
       finishTailPage(event);
       previousPage = rows.firstElementChild;
-      silence = setTimeout(() => signal.aborted || setState("scanning", "Waiting for the brokers…"), SILENCE_MS);
     }
     if (isRunning() && !signal.aborted) throw new Error("the console closed the connection");
   } catch (error) {

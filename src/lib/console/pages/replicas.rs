@@ -46,7 +46,8 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             samples.log_ends.entry((name.clone(), topic.id)).or_default(),
         );
         row["start"] = json!(start);
-        row["size"] = json!(samples.partitions.get(&tp).and_then(|sample| sample.size.value()));
+        let size = samples.partitions.get(&tp).and_then(|sample| sample.size.value());
+        row["size"] = json!(high_watermark.and(size));
         rows.push(row);
     }
 
