@@ -32,6 +32,8 @@ mod retention;
 mod schemas;
 mod scripts;
 mod share;
+mod shipping;
+mod shipping_crashes;
 mod slow_reader;
 mod stale_leaders;
 mod terminal;

@@ -7,16 +7,8 @@ mod embedded;
 mod klog_fixture;
 
 use std::fs;
-use std::io::Write;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
-
-use crate::support::cli::{klog, ok};
-use crate::support::{Node, TEST_TIMEOUT, until};
 
 const KLOG: &str = env!("CARGO_BIN_EXE_klog");
 
@@ -105,44 +97,4 @@ fn example_cluster_file_starts() {
     assert!(up.status.success() && down.status.success(), "{up:?} {down:?}");
     let topics = String::from_utf8(topics.stdout).unwrap();
     assert!(topics.starts_with("audit\t1\t3\t") && topics.contains("\norders\t6\t3\t"), "{topics}");
-}
-
-#[test]
-fn follow_log_forwards_each_line() {
-    let node = Node::start();
-    let dir = tempfile::tempdir().unwrap();
-    let log = dir.path().join("app.log");
-    fs::write(&log, "one\n\n").unwrap();
-    // Use a separate process group, so that `tail` is stopped too.
-    let mut forwarder = Command::new("sh")
-        .arg(example("follow-log.sh"))
-        .args([log.to_str().unwrap(), "logs"])
-        .current_dir(dir.path())
-        .env("KLOG", KLOG)
-        .env("KLOG_BROKERS", node.address())
-        .stderr(Stdio::null())
-        .process_group(0)
-        .spawn()
-        .unwrap();
-    let group = Pid::from_raw(forwarder.id().cast_signed());
-    let read = |count: &str| {
-        until("the lines are forwarded", TEST_TIMEOUT, || {
-            let output = klog(
-                &node,
-                &["consume", "logs", "-c", count, "--timeout", "20s", "-f", "%s|"],
-                b"",
-            );
-            output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
-        })
-    };
-    let first = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-        assert_eq!(read("2"), "one||");
-        fs::OpenOptions::new().append(true).open(&log).unwrap().write_all(b"two\n").unwrap();
-        assert_eq!(read("3"), "one||two|");
-    }));
-    killpg(group, Signal::SIGINT).unwrap();
-    let _ = until("the forwarder ends", TEST_TIMEOUT, || forwarder.try_wait().unwrap());
-    assert!(first.is_ok());
-    let headers = ok(&node, &["consume", "logs", "-e", "-c", "1", "-f", "%h"], b"");
-    assert_eq!(String::from_utf8(headers).unwrap(), format!("file={}", log.display()));
 }

@@ -30,6 +30,7 @@ pub mod raw;
 mod requirements;
 pub mod sandbox;
 pub mod serve_cluster;
+pub mod shipper;
 mod signals;
 pub mod system;
 pub mod terminal;

@@ -1,7 +1,7 @@
 //! One generation of a log, and the rules that decide which file holds it.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use super::content::{Content, WINDOW_BYTES};
@@ -178,11 +178,16 @@ impl Generation {
                 Ok(has_size && fingerprint.matches(&mut candidate.content)?)
             }
             (Coverage::Start, Some(_)) => Ok(false),
-            // A later generation with the same first lines is newer than the last write.
-            (Coverage::Start, None) => Ok((-SECOND_NS..=COPY_LAG_MAX_NS).contains(&lag_ns)
-                && !candidate.file.originals.is_empty()
-                && candidate.file.text != self.position.origin
-                && fingerprint.matches_start(&mut candidate.content)?),
+            (Coverage::Start, None) => {
+                // One line is weak evidence, so the name must be similar too.
+                let origin = Path::new(&self.position.origin);
+                let stem = origin.with_extension("");
+                let is_similar = candidate.file.text.starts_with(&*stem.to_string_lossy())
+                    && candidate.file.text != self.position.origin;
+                // A later generation with the same first lines is newer than the last write.
+                let is_timely = (-SECOND_NS..=COPY_LAG_MAX_NS).contains(&lag_ns);
+                Ok(is_similar && is_timely && fingerprint.matches_start(&mut candidate.content)?)
+            }
         }
     }
 

@@ -63,7 +63,7 @@ pub(super) struct Fingerprint {
     /// How much of the head was seen, which can be more than the offset.
     head_bytes: usize,
     head_crc: u32,
-    /// Cover the first 1, 2, 4… lines of the head, to recognise a copy that is shorter.
+    /// Cover the first 1, 2… 16, 32, 64… lines of the head, to recognise a copy that is shorter.
     line_crcs: Vec<u32>,
 }
 
@@ -125,7 +125,8 @@ impl Fingerprint {
 
 fn line_crcs(head: &[u8]) -> Vec<u32> {
     let ends = memchr_iter(b'\n', head).zip(1_u32..);
-    ends.filter(|(_, count)| count.is_power_of_two()).map(|(at, _)| crc32c(&head[..=at])).collect()
+    let marks = ends.filter(|(_, count)| *count <= 16 || count.is_power_of_two());
+    marks.map(|(at, _)| crc32c(&head[..=at])).collect()
 }
 
 /// Returns a value as a JSON object that also has the version of the format.
