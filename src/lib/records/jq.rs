@@ -32,7 +32,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use self::demand::Demand;
-use self::document::Document;
 pub use self::edit::{Edit, EditedRecord};
 use self::eval::{Emit, Evaluator, Flow};
 use self::exception::{Exception, Quoting};
@@ -166,14 +165,16 @@ impl JqFilter {
 
     /// Returns the results for a record. No results means that the record is filtered out.
     pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, JqError> {
-        self.results(self.root(&JqInput::new(record, embed)))
-    }
-
-    /// Like [`JqFilter::run`], for an envelope that is already JSON text.
-    pub fn run_json(&self, envelope: &[u8]) -> Result<Vec<JqResult>, String> {
-        let text = String::from_utf8_lossy(envelope);
-        let document = Document::parse(&text).map_err(|error| error.to_string())?;
-        self.results(document.root().value()).map_err(|error| error.message)
+        let input = JqInput::new(record, embed);
+        let mut results = Vec::new();
+        let mut bytes_len = 0;
+        self.evaluate(self.root(&input), &mut |result| {
+            let json = write::to_bytes(&result, Style::Result)?;
+            bytes_len += json.capacity() + size_of::<JqResult>();
+            results.push(JqResult(json));
+            if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
+        })?;
+        Ok(results)
     }
 
     /// Returns whether a result is neither `false` nor `null`.
@@ -264,18 +265,6 @@ impl JqFilter {
 
     fn root<'a>(&self, input: &'a JqInput<'_>) -> Value<'a> {
         Value::Object(Object::Lazy(input, self.guard))
-    }
-
-    fn results<'a>(&'a self, input: Value<'a>) -> Result<Vec<JqResult>, JqError> {
-        let mut results = Vec::new();
-        let mut bytes_len = 0;
-        self.evaluate(input, &mut |result| {
-            let json = write::to_bytes(&result, Style::Result)?;
-            bytes_len += json.capacity() + size_of::<JqResult>();
-            results.push(JqResult(json));
-            if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
-        })?;
-        Ok(results)
     }
 
     fn evaluate<'a>(&'a self, input: Value<'a>, emit: Emit<'_, 'a>) -> Result<(), JqError> {

@@ -100,3 +100,24 @@ fn a_binary_value_that_an_expression_reads_is_a_bad_record() {
     let dump = ok_words(&node, "consume t -c 1 -J", "");
     assert_eq!(ok_words(&node, "consume t -c 1 -J --jq select(.key)", ""), dump);
 }
+
+#[test]
+fn a_mistake_in_an_expression_neither_selects_nor_commits() {
+    let node = Node::start();
+    ok_words(&node, "produce t -H source=web", "{\"total\":\"5\"}\n");
+    run_words(&node, "consume t -e --where .value.total>10", "").assert_failure(1, &["tonumber"]);
+    run_words(&node, r#"consume t -e -g g --on-error skip --jq .topic|test("(")"#, "")
+        .assert_failure(2, &["invalid pattern"]);
+    let by_header = r#"consume t -e -g g --where (.headers|from_entries).source=="web""#;
+    assert_eq!(ok_words(&node, by_header, ""), "{\"total\":\"5\"}\n");
+}
+
+#[test]
+fn json_that_nests_too_deeply_is_a_bad_record() {
+    let node = Node::start();
+    let deep = "[".repeat(100_000) + &"]".repeat(100_000);
+    ok_words(&node, "produce t -k k", &format!("{deep}\n\"text\"\n"));
+    let command = "consume t -e --jq .value|fromjson";
+    run_words(&node, command, "").assert_failure(1, &["offset 0", "nested deeper"]);
+    assert_eq!(ok_words(&node, &format!("{command} --on-error skip"), ""), "text\n");
+}

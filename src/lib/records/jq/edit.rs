@@ -82,12 +82,13 @@ impl EditedRecord {
             Some(_) => value.edit()?.relative_to(record.value, || input.get("value")),
             None => Edit::Unchanged,
         };
-        Ok(EditedRecord {
-            key: key.edit()?.relative_to(record.key, || input.get("key")),
-            value,
-            headers: (!is_same).then_some(headers),
-            timestamp,
-        })
+        let key = key.edit()?.relative_to(record.key, || input.get("key"));
+        // As with `.key = .value.id`. Without a key, the tombstone would delete nothing.
+        if record.value.is_none() && key == Edit::Null {
+            let template = "a tombstone would lose its key; to drop it, add select(.value != null)";
+            return Err(Exception::fatal(template, &[]));
+        }
+        Ok(EditedRecord { key, value, headers: (!is_same).then_some(headers), timestamp })
     }
 
     /// Returns about how many bytes the edited copy of `record` takes.

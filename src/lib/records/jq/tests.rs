@@ -251,6 +251,7 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
             "{code}"
         );
     }
+    assert_fails(edit(".key = .value.id", None), "would lose its key");
 }
 
 #[test]
