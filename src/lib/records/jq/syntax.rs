@@ -91,7 +91,8 @@ fn bracket_depth(code: &str) -> usize {
         match (is_in_string, byte) {
             (_, b'"') => is_in_string = !is_in_string,
             (true, b'\\') => {
-                if bytes.next() == Some(b'(') {
+                let escaped = bytes.next();
+                if escaped == Some(b'(') {
                     open.push(true);
                     is_in_string = false;
                 }
