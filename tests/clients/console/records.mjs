@@ -75,6 +75,15 @@ export async function recordChecks({ origin, prefix }) {
     assert.equal(jsonLines(await runShownCommand()).length, 2);
   });
 
+  await check("a start time hides older records that follow it, as its command does", async () => {
+    const topic = `${prefix}-unordered`;
+    klog(`topic create ${topic} -p 1`);
+    produce(topic, [5, 0, 6].map((n) => ({ key: `k${n}`, value: "", timestamp: epoch + n })));
+    await records(topic, { from: `@${epoch + 5}` });
+    assert.deepEqual(await listed(), ["k6", "k5"]);
+    assert.deepEqual(jsonLines(await runShownCommand()).map(({ key }) => key), ["k5", "k6"]);
+  });
+
   await check("a search matches text that JSON escapes", async () => {
     const topic = `${prefix}-escapes`;
     klog(`topic create ${topic} -p 1`);

@@ -2,4 +2,5 @@
 
 mod dead_letters;
 mod login;
+mod outage;
 mod topics;

@@ -38,6 +38,7 @@ pub struct RecordQuery {
     partition: Option<i32>,
     from: OffsetExpr,
     to: OffsetExpr,
+    times: TimeFilter,
     /// The argument of `klog consume -o`, which is empty for the whole log.
     range_argument: String,
     /// Whether to search for the end of a time range. A `before` cursor holds the result, and a
@@ -142,9 +143,16 @@ impl RecordQuery {
 
         // With `now`, relative times mean the same as in an earlier request.
         let now_ms = request.number("now")?.unwrap_or_else(now_ms);
-        let (range, range_argument) =
+        let (range, mut range_argument) =
             parse_bounds(request.text("from").trim(), request.text("to").trim(), now_ms)?;
+        // A start time without an end is only a position, after which older records can follow.
+        let is_open = range.to == Some(OffsetExpr::End);
+        let to = range.to.filter(|_| !(is_open && request.has("tail")));
+        if is_open && to.is_some() && matches!(range.from, Some(OffsetExpr::Time(_))) {
+            range_argument += ":end";
+        }
         Ok(RecordQuery {
+            times: TimeFilter::of(OffsetRange { to, ..range }),
             topic: request.topic()?,
             search,
             formats: Formats::parse(request)?,
@@ -161,7 +169,7 @@ impl RecordQuery {
 
     /// Returns the timestamps that the records in [`Self::resolve`] must have.
     pub fn times(&self) -> TimeFilter {
-        TimeFilter::of(self.range())
+        self.times
     }
 
     pub fn range(&self) -> OffsetRange {

@@ -1,0 +1,39 @@
+//! The console and `klog top` while nodes of a cluster that is not local hang.
+
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use crate::support::console::Console;
+use crate::support::sandbox::Sandbox;
+use crate::support::serve_cluster::ServeCluster;
+use crate::support::{TEST_TIMEOUT, until};
+
+#[test]
+fn hanging_nodes_are_unreachable_although_the_metadata_lists_them() {
+    let cluster = ServeCluster::of_three(&[]);
+    cluster.klog("topic create t -p 3 -r 3").assert_success();
+    cluster.await_in_sync("t", 3);
+    let brokers = cluster.brokers();
+    let first = brokers.split(',').next().unwrap();
+    let sandbox = Sandbox::new();
+    let console =
+        Console::spawn(sandbox.command(&["console", "-b", first, "--listen", "127.0.0.1:0"]));
+    let overview_with = |text: &str| {
+        until(text, TEST_TIMEOUT, || Some(console.get("/")).filter(|page| page.contains(text)))
+    };
+    overview_with(">healthy<");
+
+    cluster.signal(2, Signal::SIGSTOP);
+    cluster.signal(3, Signal::SIGSTOP);
+    let page = overview_with("1 of 3");
+    assert!(page.contains("Node 3 is unreachable: no response within"), "{page}");
+    assert!(!page.contains(">healthy<"), "{page}");
+
+    until("top has a sample", TEST_TIMEOUT, || {
+        let output = sandbox.run(&format!("top --once --json -b {first}"));
+        let top: serde_json::Value = serde_json::from_str(&output.stdout).ok()?;
+        let states: Vec<_> = top["nodes"].as_array()?.iter().map(|node| &node["state"]).collect();
+        let is_shown = json!(states) == json!(["known", "unreachable", "unreachable"]);
+        (is_shown && top["under_replicated"] == 3).then_some(())
+    });
+}
