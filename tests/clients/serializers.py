@@ -18,25 +18,27 @@ from confluent_kafka.schema_registry.confluent.type import decimal_pb2
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, timestamp_pb2
+from google.protobuf import descriptor_pb2, descriptor_pool, duration_pb2, message_factory, struct_pb2, timestamp_pb2, wrappers_pb2
 from grpc_tools import protoc
 
 SCHEMAS = Path(__file__).resolve().parent / "schemas"
 TIMEOUT_S = 60
+GENERATED_COUNT = 200
 ORDER_JSON = '{"id":9007199254740993,"customer":{"name":"Zoë"},"placed_at":"2026-01-31T12:00:00.250Z","total":-1.25,"note":"gift"}'
 ORDER = json.loads(ORDER_JSON) | {"placed_at": datetime(2026, 1, 31, 12, 0, 0, 250_000, UTC), "total": Decimal("-1.25")}
 
 
 def protobuf_classes(*names):
-    """Compiles order.proto with protoc, so that the descriptors do not come from klog."""
+    """Compiles the .proto files with protoc, so that the descriptors do not come from klog."""
     known = descriptor_pb2.FileDescriptorSet()
-    for module in decimal_pb2, timestamp_pb2:
+    for module in decimal_pb2, duration_pb2, struct_pb2, timestamp_pb2, wrappers_pb2:
         module.DESCRIPTOR.CopyToProto(known.file.add())
     pool = descriptor_pool.Default()
     with tempfile.TemporaryDirectory() as directory:
         imports, output = Path(directory, "imports"), Path(directory, "output")
         imports.write_bytes(known.SerializeToString())
-        expect(protoc.main(["protoc", f"-I{SCHEMAS}", f"--descriptor_set_in={imports}", f"-o{output}", "customer.proto", "order.proto"]), 0)
+        files = ["customer.proto", "order.proto", "payment.proto"]
+        expect(protoc.main(["protoc", f"-I{SCHEMAS}", f"--descriptor_set_in={imports}", f"-o{output}", *files]), 0)
         for file in descriptor_pb2.FileDescriptorSet.FromString(output.read_bytes()).file:
             pool.Add(file)
     return [message_factory.GetMessageClass(pool.FindMessageTypeByName(name)) for name in names]
@@ -77,6 +79,13 @@ class Lane:
         self.consumer.assign([TopicPartition(topic, 0, 0)])
         expect(deserializer(self.consumer.poll(TIMEOUT_S).value(), SerializationContext(topic, MessageField.VALUE)), value)
 
+    def generated_to_python(self, topic, file, deserializer, field):
+        self.klog("produce", topic, "-p", "0", "--value-schema", SCHEMAS / file, "--generate", "--seed", "1", f"--count={GENERATED_COUNT}")
+        self.consumer.assign([TopicPartition(topic, 0, 0)])
+        for number in range(1, GENERATED_COUNT + 1):
+            payment = deserializer(self.consumer.poll(TIMEOUT_S).value(), SerializationContext(topic, MessageField.VALUE))
+            expect((field(payment, "id"), field(field(payment, "customer"), "email").split("@")[1]), (number, "example.com"))
+
     def check(self, direction, topic, *arguments):
         try:
             direction(topic, *arguments)
@@ -90,7 +99,7 @@ class Lane:
     def run(self):
         registry = self.registry
         avro, json_schema = self.with_reference("AVRO", "avsc", "shop.Customer"), self.with_reference("JSON", "json", "customer.json")
-        order, parcel = protobuf_classes("shop.Order", "shop.Shipment.Parcel")
+        order, parcel, payment = protobuf_classes("shop.Order", "shop.Shipment.Parcel", "bank.Payment")
         total = decimal_pb2.Decimal(value=b"\x83", precision=3, scale=2)
 
         def as_avro(schema):
@@ -114,6 +123,12 @@ class Lane:
             self.check(self.klog_to_python, f"{name}-subject", f"{name}-prefix-value{message}", deserializer, value, text)
             if file:
                 self.check(self.klog_to_python, f"{name}-file", f"{SCHEMAS / file}{message}", deserializer, value, text)
+        for extension, deserializer, field in [
+            ("avsc", AvroDeserializer(registry), dict.get),
+            ("json", JSONDeserializer(None, schema_registry_client=registry), dict.get),
+            ("proto", ProtobufDeserializer(payment, {}, registry), getattr),
+        ]:
+            self.check(self.generated_to_python, f"generated-{extension}", f"payment.{extension}", deserializer, field)
         self.consumer.close()
 
 

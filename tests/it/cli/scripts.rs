@@ -64,6 +64,26 @@ fn input_formats() {
 }
 
 #[test]
+fn text_from_other_programs() {
+    check("text");
+}
+
+#[test]
+fn generated_records() {
+    check("generate");
+}
+
+#[test]
+fn replayed_records() {
+    check("replay");
+}
+
+#[test]
+fn traffic_of_a_local_cluster() {
+    check("traffic");
+}
+
+#[test]
 fn csv_from_spreadsheets() {
     check("spreadsheets");
 }

@@ -191,7 +191,7 @@ impl Cluster {
         self.home.save_traffic(&saved)
     }
 
-    /// Starts the saved traffic that has stopped or died. A producer that fails shows in the status.
+    /// Starts the saved traffic that has stopped or died. Failures show only in the status.
     pub(super) async fn resume_traffic(&self, program: &Path) -> Result<(), ClusterError> {
         let mut saved = self.home.saved_traffic();
         for index in 0..saved.entries.len() {

@@ -475,7 +475,7 @@ fn has_number(row: &ByteRecord) -> bool {
     row.iter().any(is_number)
 }
 
-/// Returns whether a cell is a number, a boolean, a date, a time, a UUID, a URL or an email address.
+/// Returns whether a cell is a number, boolean, date, time, UUID, URL or email address.
 fn has_type(cell: &[u8]) -> bool {
     let text = str::from_utf8(cell).unwrap_or_default().trim();
     let is_address = !text.contains(' ')

@@ -55,7 +55,7 @@ impl LineEnding {
 }
 
 impl LineRules {
-    /// Returns `Ok(None)` if more input is needed. Fails if a CR may be either data or a line ending.
+    /// Returns `Ok(None)` if more input is needed. Fails if a CR may be data or a line ending.
     pub fn detect(input: &[u8], at_end: bool) -> Result<Option<LineRules>, InputError> {
         let Some(ending) = LineEnding::detect(input, at_end) else { return Ok(None) };
         let is_text = is_text(&input[..input.len().min(DETECTION_BYTES)]);
