@@ -614,6 +614,10 @@ pub mod records {
         pub use crate::records::payload::Style;
     }
 
+    pub mod periods {
+        pub use crate::records::periods::Periods;
+    }
+
     pub mod record {
         pub use crate::records::record::{
             BatchMetadata, HeaderView, InputRecord, LogOffsets, RecordView,
@@ -694,6 +698,10 @@ pub mod tools {
 
         pub mod lag {
             pub use crate::tools::admin::lag::{LagSnapshot, TotalLag};
+        }
+
+        pub mod lag_age {
+            pub use crate::tools::admin::lag_age::{LagAges, format_age};
         }
 
         pub mod listeners {
@@ -822,7 +830,24 @@ pub mod tools {
         }
 
         pub mod blocking {
-            pub use crate::tools::read::blocking::read_records;
+            pub use crate::tools::read::blocking::{FetchReader, read_records};
+        }
+
+        pub mod count {
+            pub use crate::tools::read::count::{
+                Count, CountParams, Counted, Counter, Function, Group, Rank, Totals,
+            };
+        }
+
+        pub mod diff {
+            pub use crate::tools::read::diff::{
+                Content, Diff, DiffError, DiffMode, DiffParams, DiffTopic, Difference, Field, Part,
+                compare,
+            };
+        }
+
+        pub mod snapshot {
+            pub use crate::tools::read::snapshot::{offsets_count, ranges};
         }
 
         pub mod range_reader {

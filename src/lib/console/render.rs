@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::error::{PageError, Result};
 use super::request::{PageRequest, encode, root_of};
 use super::table::LIST_PARAMS;
+use crate::tools::admin::lag_age::format_age;
 use crate::types::visible;
 
 /// Shown in place of a number that is not known.
@@ -42,6 +43,7 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     });
     environment
         .add_filter("number", |number: Option<i64>| number.map_or(UNKNOWN.to_owned(), grouped));
+    environment.add_filter("age", |ms: Option<u64>| ms.map_or(UNKNOWN.to_owned(), format_age));
     environment.add_filter("size", |bytes: Option<f64>| bytes.map_or(UNKNOWN.to_owned(), size));
     environment
         .add_filter("compact", |number: Option<f64>| number.map_or(UNKNOWN.to_owned(), compact));

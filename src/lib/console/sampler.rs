@@ -15,7 +15,8 @@ use crate::cluster::{Cluster, Home, NodeState, Partitions, Status};
 use crate::tools::admin::groups::GroupState;
 use crate::tools::admin::health::{BrokerState, probe_brokers};
 use crate::tools::admin::lag::{LagSnapshot, TotalLag};
-use crate::tools::offsets::Watermarks;
+use crate::tools::admin::lag_age::LagAges;
+use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
 
 /// A broker that does not respond within this time is shown as unreachable.
@@ -35,6 +36,8 @@ pub struct Sampler {
     /// The groups from the last successful listing. They are still described if a later listing
     /// fails.
     groups: BTreeSet<String>,
+    /// Set if the age of the lag is sampled too.
+    ages: Option<LagAges>,
 }
 
 /// Selects the topics to sample.
@@ -138,6 +141,8 @@ pub struct GroupSample {
     pub state: Option<String>,
     pub members: Option<usize>,
     pub lag: TotalLag,
+    /// The age of the oldest unread record. See [`Sampler::with_lag_ages`].
+    pub lag_age_ms: Option<u64>,
     /// The committed offsets, from which the consumption rate is computed.
     pub committed: BTreeMap<TopicPartition, Offset>,
 }
@@ -153,7 +158,20 @@ impl TopicFilter {
 impl Sampler {
     pub fn new(client: Client, filter: TopicFilter, home: Option<Home>) -> Sampler {
         let admin = client.admin();
-        Sampler { client, admin, home, filter, started: Instant::now(), groups: BTreeSet::new() }
+        Sampler {
+            client,
+            admin,
+            home,
+            filter,
+            started: Instant::now(),
+            groups: BTreeSet::new(),
+            ages: None,
+        }
+    }
+
+    /// Also samples the age of each group's lag, which fetches records.
+    pub fn with_lag_ages(self) -> Sampler {
+        Sampler { ages: Some(LagAges::default()), ..self }
     }
 
     /// Shortens the wait for a broker's offsets, sizes and groups. See [`Admin::within`].
@@ -218,7 +236,7 @@ impl Sampler {
                 .map(|error| format!("lag: {error}")),
         );
 
-        match lags(&self.client, found).await {
+        match lags(&self.client, found, self.ages.as_mut()).await {
             Ok(groups) => sample.groups = groups,
             Err(error) => sample.problems.push(format!("lag: {error}")),
         }
@@ -392,6 +410,7 @@ async fn describe(admin: &Admin, group: String) -> (String, GroupDescription) {
 async fn lags(
     client: &Client,
     groups: Vec<(String, GroupDescription)>,
+    mut ages: Option<&mut LagAges>,
 ) -> Result<BTreeMap<String, GroupSample>, ClientError> {
     let members =
         groups.iter().flat_map(|(_, description)| &description.info).flat_map(|info| &info.members);
@@ -402,17 +421,25 @@ async fn lags(
         .cloned()
         .collect();
     let lags = LagSnapshot::fetch(&client.admin(), &client.cluster(), &tps).await?;
+    if let Some(ages) = &mut ages {
+        let commits = Vec::from_iter(groups.iter().map(|(_, description)| &description.committed));
+        ages.update(client, &commits, &lags, BEST_EFFORT_TIMEOUT).await;
+    }
 
     let to_sample = |description: &GroupDescription| {
         let counted = description.committed.iter().filter(|(tp, _)| lags.end(tp, None).is_some());
         let members = description.info.as_ref().map_or(&[][..], |info| &info.members[..]);
+        let lag = description.share.as_ref().map_or_else(
+            || lags.total(members, &description.committed),
+            |share| share.total_lag(&lags),
+        );
         GroupSample {
             state: description.info.as_ref().map(|info| info.state.clone()),
             members: description.info.as_ref().and_then(GroupInfo::members_count),
-            lag: description.share.as_ref().map_or_else(
-                || lags.total(members, &description.committed),
-                |share| share.total_lag(&lags),
-            ),
+            lag,
+            lag_age_ms: ages
+                .as_ref()
+                .and_then(|ages| ages.highest(&description.committed, lag, &lags)),
             committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect_map(),
         }
     };

@@ -82,6 +82,10 @@ pub enum ToolErrorKind {
     CannotRedrive,
     /// The caller's filter failed on a record. The text is the caller's error code.
     FilterFailed(&'static str),
+    /// The groups, keys or periods of a result exceed their limit.
+    LimitExceeded,
+    /// The schema of a record is invalid, or cannot be fetched.
+    Undecodable,
     /// The caller cancelled the operation.
     Cancelled,
 }

@@ -1,9 +1,11 @@
 //! Text representations of records, offsets and times.
 
 pub mod binary_headers;
+pub mod canonical_json;
 pub mod command_line;
 pub mod csv_output;
 mod dates;
+pub mod decimal;
 pub(crate) mod error;
 pub mod escape;
 pub mod filter;
@@ -16,6 +18,7 @@ pub mod offset_expr;
 pub mod offsets_csv;
 pub mod output;
 pub mod payload;
+pub mod periods;
 pub mod record;
 mod swar;
 pub mod terminal;

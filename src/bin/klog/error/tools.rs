@@ -46,6 +46,8 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::OffsetTooOld => Failure::failed("position_unknown", message),
             ToolErrorKind::CannotRedrive => Failure::failed("cannot_redrive", message),
             ToolErrorKind::FilterFailed(code) => Failure::failed(code, message),
+            ToolErrorKind::LimitExceeded => Failure::failed("limit_exceeded", message),
+            ToolErrorKind::Undecodable => Failure::failed("cannot_decode", message),
             ToolErrorKind::Cancelled => Failure::failed("interrupted", message),
         };
         match &error.hint {

@@ -19,6 +19,7 @@ use crate::records::time::now_ms;
 use crate::tools::Reporter;
 use crate::tools::admin::groups::{self, GroupState, TopicReader};
 use crate::tools::admin::lag::LagSnapshot;
+use crate::tools::admin::lag_age::LagAges;
 use crate::tools::admin::reset::{ResetPlan, ResetTarget};
 use crate::types::{Offset, TopicPartition, visible};
 
@@ -91,6 +92,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let state = find(request).await?;
     let warnings = Warnings::default();
     let lags = groups::fetch_lags(request.console.client().await?, &[&state], &warnings).await?;
+    let ages = LagAges::fetch(request.console.client().await?, &[&state], &lags).await;
     let rows = state.rows(&lags);
     let partitions = rows.iter().map(|row| {
         json!({
@@ -99,6 +101,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             "committed": row.committed.map(|committed| committed.offset.get()),
             "end": row.end.map(Offset::get),
             "lag": row.lag,
+            "age": row.committed.and_then(|committed| ages.of(&row.tp, committed.offset, &lags)),
             "clients": Vec::from_iter(row.members.iter().map(|member| &member.client_id)),
         })
     });
@@ -119,6 +122,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "group": summary(&state, &lags),
         "members": table::sorted(request, state.info.members.iter().map(member).collect()),
         "partitions": partitions,
+        "age": ages.highest(&state.committed, state.total_lag(&lags), &lags),
         "lag_max": rows.iter().filter_map(|row| row.lag).max(),
         "svg": wide_chart + narrow_chart.as_str(),
         "pager": pager,

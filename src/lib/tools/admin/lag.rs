@@ -1,6 +1,7 @@
 //! Computes consumer group lag.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::client::{
     Admin, ClientError, Cluster, CommittedOffset, ErrorCode, GroupMember, Isolation, OffsetSpec,
@@ -113,6 +114,12 @@ impl LagSnapshot {
     /// Returns the lag of one partition. It excludes deleted records.
     pub fn lag(&self, tp: &TopicPartition, committed: Offset) -> Option<i64> {
         lag_of(self.ends.of(tp)?.0, self.end(tp, Some(committed))?, committed)
+    }
+
+    /// Returns the stable offsets that a group has not read, if there are any.
+    pub(super) fn unread(&self, tp: &TopicPartition, committed: Offset) -> Option<Range<Offset>> {
+        let (start, end) = self.ends.of(tp)?;
+        (committed.max(start) < end).then_some(committed.max(start)..end)
     }
 
     /// Returns the end of the log if the committed offset is past it, as after a truncation or a

@@ -5,6 +5,7 @@ pub mod expiry;
 pub mod groups;
 pub mod health;
 pub mod lag;
+pub mod lag_age;
 pub mod listeners;
 pub mod marker_lag;
 pub mod reassignment;

@@ -43,6 +43,48 @@ pub(crate) fn read_fetches(
     reporter: &dyn Reporter,
     visit: &mut FetchVisitor<'_>,
 ) -> Result<(), ToolError> {
+    let mut reader = endpoint.wait(RangeReader::start(consumer, ranges))?;
+    while let Some((fetched, end)) = next_fetch(endpoint, consumer, &mut reader, reporter)? {
+        visit(&fetched, end)?;
+    }
+    Ok(())
+}
+
+/// Reads ranges one fetch at a time, at the client's isolation level.
+pub struct FetchReader<'a> {
+    endpoint: Endpoint<'a>,
+    reporter: &'a dyn Reporter,
+    consumer: Consumer,
+    reader: Option<RangeReader>,
+}
+
+impl<'a> FetchReader<'a> {
+    /// Creates a reader without ranges.
+    pub fn new(endpoint: Endpoint<'a>, reporter: &'a dyn Reporter) -> FetchReader<'a> {
+        let consumer = endpoint.enter(|| Consumer::new(endpoint.client));
+        FetchReader { endpoint, reporter, consumer, reader: None }
+    }
+
+    /// Replaces the ranges, and starts to fetch them in the background.
+    pub fn start(&mut self, ranges: Ranges) -> Result<(), ToolError> {
+        self.reader = Some(self.endpoint.wait(RangeReader::start(&mut self.consumer, ranges))?);
+        Ok(())
+    }
+
+    /// Returns a fetch and the end of its range, or `None` once all ranges have ended. Fails after
+    /// a truncation.
+    pub fn next_fetch(&mut self) -> Result<Option<(Fetched, Offset)>, ToolError> {
+        let Some(reader) = &mut self.reader else { return Ok(None) };
+        next_fetch(self.endpoint, &mut self.consumer, reader, self.reporter)
+    }
+}
+
+fn next_fetch(
+    endpoint: Endpoint<'_>,
+    consumer: &mut Consumer,
+    reader: &mut RangeReader,
+    reporter: &dyn Reporter,
+) -> Result<Option<(Fetched, Offset)>, ToolError> {
     let truncated = |tp: &TopicPartition| {
         ToolError::new(
             ToolErrorKind::SourceTruncated,
@@ -50,17 +92,16 @@ pub(crate) fn read_fetches(
         )
         .hint("run the command again")
     };
-    let mut reader = endpoint.wait(RangeReader::start(consumer, ranges))?;
     while !reader.is_done() {
         match endpoint.wait(reader.next(consumer, reporter))? {
             Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
                 return Err(truncated(fetched.tp()));
             }
-            Some(RangeEvent::Records { fetched, end }) => visit(&fetched, end)?,
+            Some(RangeEvent::Records { fetched, end }) => return Ok(Some((fetched, end))),
             Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp)),
             Some(RangeEvent::Failed { error, was_finished: false, .. }) => return Err(error.into()),
             Some(RangeEvent::Failed { was_finished: true, .. }) | None => {}
         }
     }
-    Ok(())
+    Ok(None)
 }

@@ -1,10 +1,13 @@
-//! Reads ranges of records, by offset, by time or backward from the end, and decodes, selects and
-//! reshapes them.
+//! Reads ranges of records, by offset, by time or backward from the end, and decodes, selects,
+//! reshapes, counts and compares them.
 
 pub mod backward_search;
 pub mod blocking;
 pub mod browse;
+pub mod count;
+pub mod diff;
 pub mod pipeline;
 pub mod range_reader;
 pub mod scan;
+pub mod snapshot;
 pub mod time_range;

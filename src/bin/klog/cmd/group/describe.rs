@@ -6,6 +6,7 @@ use std::time::Duration;
 use klog::client::{GroupKind, GroupMember, Topics};
 use klog::internal::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::internal::tools::admin::lag::LagSnapshot;
+use klog::internal::tools::admin::lag_age::{LagAges, format_age};
 
 use serde::Serialize;
 
@@ -45,6 +46,7 @@ struct GroupItem<'a> {
     protocol_type: &'a str,
     coordinator: i32,
     lag: Option<i64>,
+    lag_age_ms: Option<u64>,
     uncounted: u64,
     topics: Vec<TopicLag>,
     partitions: Vec<PartitionState<'a>>,
@@ -53,7 +55,7 @@ struct GroupItem<'a> {
 }
 
 impl<'a> GroupItem<'a> {
-    fn new(group: &'a GroupState, lags: &LagSnapshot) -> Self {
+    fn new(group: &'a GroupState, lags: &LagSnapshot, ages: &LagAges) -> Self {
         let info = &group.info;
         let lag = group.total_lag(lags);
         let topics = group.topic_lags(lags).into_iter().map(|(topic, lag)| TopicLag {
@@ -61,6 +63,8 @@ impl<'a> GroupItem<'a> {
             lag: lag.value(),
             uncounted: lag.uncounted,
         });
+        let partitions =
+            group.rows(lags).into_iter().map(|row| PartitionState::of(row, lags, ages));
         GroupItem {
             group: &info.group,
             state: &info.state,
@@ -69,17 +73,28 @@ impl<'a> GroupItem<'a> {
             protocol_type: &info.protocol_type,
             coordinator: info.coordinator.get(),
             lag: lag.value(),
+            lag_age_ms: ages.highest(&group.committed, lag, lags),
             uncounted: lag.uncounted,
             topics: topics.collect(),
-            partitions: group.rows(lags).into_iter().map(PartitionState::of).collect(),
+            partitions: partitions.collect(),
             members: info.members_count().map(|_| info.members.iter().map(Member::of).collect()),
         }
     }
 }
 
 impl Item for GroupItem<'_> {
-    const COLUMNS: &'static [&'static str] =
-        &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
+    const COLUMNS: &'static [&'static str] = &[
+        "group",
+        "topic",
+        "partition",
+        "committed",
+        "end",
+        "lag",
+        "member",
+        "client",
+        "host",
+        "age",
+    ];
 
     fn rows(&self) -> Vec<Vec<String>> {
         let cells = |state: &PartitionState<'_>| {
@@ -93,6 +108,7 @@ impl Item for GroupItem<'_> {
                 list_of(state.members.iter().map(|member| &member.id)),
                 list_of(state.members.iter().map(|member| &member.client_id)),
                 list_of(state.members.iter().map(|member| &member.host)),
+                or_dash(state.lag_age_ms.map(format_age)),
             ]
         };
         self.partitions.iter().map(cells).collect()
@@ -114,6 +130,7 @@ struct PartitionState<'a> {
     metadata: Option<&'a str>,
     end: Option<i64>,
     lag: Option<i64>,
+    lag_age_ms: Option<u64>,
     /// The id of the last of `members`.
     member: Option<&'a str>,
     #[serde(skip)]
@@ -121,13 +138,18 @@ struct PartitionState<'a> {
 }
 
 impl<'a> PartitionState<'a> {
-    fn of(PartitionLag { tp, committed, end, lag, members }: PartitionLag<'a>) -> Self {
+    fn of(
+        PartitionLag { tp, committed, end, lag, members }: PartitionLag<'a>,
+        lags: &LagSnapshot,
+        ages: &LagAges,
+    ) -> Self {
         PartitionState {
             tp: PartitionKey::of(&tp),
             committed: committed.map(|commit| commit.offset.get()),
             metadata: committed.map(|commit| commit.metadata.as_str()),
             end: end.map(|offset| offset.get()),
             lag,
+            lag_age_ms: committed.and_then(|commit| ages.of(&tp, commit.offset, lags)),
             member: members.last().map(|member| member.id.as_str()),
             members,
         }
@@ -167,6 +189,8 @@ pub fn command() -> Subcommand {
              says if a small lag consists only of these. Unknown lag is shown as \
              '-', as for an offset past the end of the log. On a terminal, a last table sums the \
              lag by topic and by group; --json has these sums as 'topics' and 'lag'.\n\n\
+             AGE is how old the first unread record is, by its timestamp. It needs the Read \
+             permission on the topic.\n\n\
              For a share group, COMMITTED is the start offset, and lag counts the offsets that \
              are not yet accepted or archived.",
         )
@@ -228,10 +252,11 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
         }
     }
     let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(&found), &out))?;
+    let ages = session.block_on(LagAges::fetch(&session.client, &Vec::from_iter(&found), &lags));
 
     let mut report = Report::new(out, "groups");
     for group in &found {
-        report.add(GroupItem::new(group, &lags));
+        report.add(GroupItem::new(group, &lags, &ages));
     }
     for (name, error) in failed {
         report.fail(GroupKey { group: &name }, error);

@@ -8,6 +8,7 @@ use klog::internal::console::sampler::{
     GroupSample, PartitionSample, ReplicaCounts, Sample, TopicSample,
 };
 use klog::internal::tools::admin::lag::TotalLag;
+use klog::internal::tools::admin::lag_age::format_age;
 use klog::internal::types::OrderBy as _;
 use klog::types::{BrokerId, Offset, TopicPartition};
 use serde::Serialize;
@@ -115,6 +116,7 @@ struct GroupJson<'a> {
     state: Option<&'a str>,
     members: Option<usize>,
     lag: Option<i64>,
+    lag_age_ms: Option<u64>,
     uncounted: u64,
     read_per_second: Option<f64>,
 }
@@ -123,7 +125,7 @@ pub const NODE_HEADERS: &[&str] =
     &["node", "state", "role", "leader of", "in sync", "memory", "disk", "address"];
 pub const TOPIC_HEADERS: &[&str] =
     &["topic", "partitions", "in sync", "records", "records/s", "size", "bytes/s", "leaders"];
-pub const GROUP_HEADERS: &[&str] = &["group", "state", "members", "lag", "read/s"];
+pub const GROUP_HEADERS: &[&str] = &["group", "state", "members", "lag", "read/s", "age"];
 
 impl Dashboard {
     /// Builds the rows from `now`, with the rates since `before`.
@@ -406,6 +408,7 @@ impl GroupRow {
                 lag => or_dash(lag.value()),
             },
             format_rate(self.read_per_second),
+            or_dash(self.sample.lag_age_ms.map(format_age)),
         ]
     }
 
@@ -415,6 +418,7 @@ impl GroupRow {
             state: self.sample.state.as_deref(),
             members: self.sample.members,
             lag: self.sample.lag.value(),
+            lag_age_ms: self.sample.lag_age_ms,
             uncounted: self.sample.lag.uncounted,
             read_per_second: self.read_per_second,
         }
@@ -495,8 +499,13 @@ pub mod tests {
         let group = |(name, lag, committed): &(&str, i64, i64)| {
             let committed = [(tp(0), Offset::new(*committed).unwrap())].into();
             let lag = TotalLag { counted: Some(*lag), ..TotalLag::default() };
-            let sample =
-                GroupSample { state: Some("Stable".to_owned()), members: Some(1), lag, committed };
+            let sample = GroupSample {
+                state: Some("Stable".to_owned()),
+                members: Some(1),
+                lag,
+                lag_age_ms: Some(61_000),
+                committed,
+            };
             ((*name).to_owned(), sample)
         };
         Sample {
@@ -532,7 +541,10 @@ pub mod tests {
         assert_eq!(topics[0], ["b", "1", "1/2", "505", "250", "10 B", "0 B/s", "1"]);
         assert_eq!(topics[1], ["a", "1", "2/2", "110", "5", "3.0 KiB", "1.0 KiB/s", "1"]);
         let groups: Vec<Vec<String>> = dashboard.groups.iter().map(GroupRow::cells).collect();
-        assert_eq!(groups, [["h", "Stable", "1", "70", "-"], ["g", "Stable", "1", "30", "20"]]);
+        assert_eq!(
+            groups,
+            [["h", "Stable", "1", "70", "-", "1m1s"], ["g", "Stable", "1", "30", "20", "1m1s"]]
+        );
         assert_eq!(dashboard.nodes[0].cells(), ["1", "known", "-", "1", "1/1", "-", "-", "h:1"]);
         assert_eq!(
             dashboard.nodes[1].cells(),

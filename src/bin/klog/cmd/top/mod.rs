@@ -74,7 +74,8 @@ pub fn command() -> Subcommand {
              Record rates count appended records. Byte rates measure how fast the leader replicas \
              grow on disk, and are unknown while records are being deleted. Lag is measured to \
              the last stable offset. (+N?) counts the records in partitions for which a group has \
-             no committed offset.\n\nPress t or g to focus the topics or groups, and scroll with \
+             no committed offset. AGE is how old the oldest unread record is.\n\n\
+             Press t or g to focus the topics or groups, and scroll with \
              Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. Enter opens the selected \
              topic in 'klog browse'. / filters by name, and ? lists all keys.\n\n\
              Press q or Ctrl-C to quit. In a local cluster, select a node with Up, Down or a \
@@ -121,7 +122,7 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
     };
 
     let home = find_local_cluster(&session.client);
-    let sampler = Sampler::new(session.client.clone(), filter, home);
+    let sampler = Sampler::new(session.client.clone(), filter, home).with_lag_ages();
     let result = if live {
         let mut config = session.client.config().clone();
         browse::lengthen_timeouts(&mut config);

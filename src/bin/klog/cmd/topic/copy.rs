@@ -17,8 +17,7 @@ use serde_json::json;
 
 use self::args::CopyArgs;
 pub use self::args::{SafetyArgs, SourceWaitArgs};
-use self::clusters::Clusters;
-pub use self::clusters::{client_config, connect};
+pub use self::clusters::{Clusters, client_config, connect};
 use self::target::{APPEND_HINT, NewTarget};
 use self::transform::{RecordTransform, Registries};
 use super::filter::Filter;

@@ -3,9 +3,11 @@
 pub mod apply;
 mod config;
 pub mod copy;
+mod count;
 mod create;
 mod delete;
 mod describe;
+mod diff;
 mod filter;
 mod grow;
 mod list;
@@ -58,7 +60,9 @@ pub fn command() -> Subcommand {
             trim::command(),
             offsets::command(),
             apply::command(),
+            count::command(),
             copy::command(),
+            diff::command(),
             redrive::command(),
             wait::command(),
             maintain::compact_command(),

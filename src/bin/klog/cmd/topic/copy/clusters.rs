@@ -1,4 +1,4 @@
-//! Connects to the source and the target of `klog topic copy`.
+//! Connects to the source and the target of `klog topic copy` and `klog topic diff`.
 
 use anyhow::Context as _;
 use klog::client::Partitioner;
@@ -20,12 +20,21 @@ pub struct Clusters {
 }
 
 impl Clusters {
-    pub fn connect(
+    pub(super) fn connect(
         args: &CopyArgs,
         ctx: &Context,
         target_ctx: Option<&Context>,
     ) -> anyhow::Result<Clusters> {
         let defaults = if args.follow && args.txn.is_none() { UNLIMITED_DELIVERY } else { &[] };
+        Clusters::open(ctx, target_ctx, defaults)
+    }
+
+    /// Connects with these defaults for the client properties.
+    pub fn open(
+        ctx: &Context,
+        target_ctx: Option<&Context>,
+        defaults: &[(&str, &str)],
+    ) -> anyhow::Result<Clusters> {
         let source = config_with_defaults(ctx, defaults)?;
         let Some(target_ctx) = target_ctx else {
             return Ok(Clusters { source: connect(source)?, target: None });

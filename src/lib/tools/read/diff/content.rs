@@ -1,0 +1,175 @@
+//! Reduces a record to what it means, whichever ids its schemas have.
+
+use std::hash::Hasher as _;
+
+use siphasher::sip128::{Hasher128 as _, SipHasher13};
+
+use super::{DiffMode, Digest};
+use crate::client::ConsumerRecord;
+use crate::records::canonical_json;
+use crate::registry::RegistryClient;
+use crate::registry::serdes::{Decoding, Deserializer, RecordPart, SerdeError};
+
+/// A record as it is compared.
+#[derive(Clone, Debug)]
+pub struct Content {
+    /// The key.
+    pub key: Part<Vec<u8>>,
+    /// The value.
+    pub value: Part<Vec<u8>>,
+    /// The headers, without those that named the schema of a decoded part.
+    pub headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// In milliseconds since 1970, or -1.
+    pub timestamp_ms: i64,
+}
+
+/// A key or a value.
+#[derive(Clone, Copy, Debug)]
+pub enum Part<B> {
+    /// Null.
+    Null,
+    /// The stored bytes of a part that matches no known schema exactly.
+    Stored(B),
+    /// Canonical JSON, or the text of a schema that is a single string.
+    Decoded(B),
+}
+
+/// Decodes the keys and values of one topic.
+pub(super) struct ContentReader {
+    topic: String,
+    key: PartReader,
+    value: PartReader,
+}
+
+struct PartReader {
+    part: RecordPart,
+    /// `None` if stored bytes are compared.
+    deserializer: Option<Deserializer>,
+    decoded: Vec<u8>,
+    canonical: Vec<u8>,
+}
+
+impl ContentReader {
+    pub fn new(topic: &str, registry: Option<&RegistryClient>, is_raw: bool) -> ContentReader {
+        let reader = |part| PartReader {
+            part,
+            deserializer: (!is_raw)
+                .then(|| Deserializer::new(part, Decoding::Auto, registry.cloned())),
+            decoded: Vec::new(),
+            canonical: Vec::new(),
+        };
+        ContentReader {
+            topic: topic.to_owned(),
+            key: reader(RecordPart::Key),
+            value: reader(RecordPart::Value),
+        }
+    }
+
+    pub fn digest(
+        &mut self,
+        record: &ConsumerRecord<'_>,
+        mode: DiffMode,
+        hasher: SipHasher13,
+    ) -> Result<Digest, SerdeError> {
+        let key = self.key.read(&self.topic, record.key, record)?;
+        let value = self.value.read(&self.topic, record.value, record)?;
+        let mut digest = Digest {
+            key: key.hash(hasher),
+            value: value.hash(hasher),
+            headers: 0,
+            timestamp_ms: 0,
+        };
+        let DiffMode::InOrder { compares_headers, compares_timestamps } = mode else {
+            return Ok(digest);
+        };
+        if compares_timestamps {
+            digest.timestamp_ms = record.timestamp.map_or(-1, |time| time.0);
+        }
+        if compares_headers {
+            let mut hasher = hasher;
+            for (name, value) in headers(record, [key, value]) {
+                hasher.write_usize(name.len());
+                hasher.write(name);
+                hasher.write_usize(value.map_or(usize::MAX, <[u8]>::len));
+                hasher.write(value.unwrap_or_default());
+            }
+            digest.headers = hasher.finish128().as_u128();
+        }
+        Ok(digest)
+    }
+
+    pub fn content(&mut self, record: &ConsumerRecord<'_>) -> Result<Content, SerdeError> {
+        let key = self.key.read(&self.topic, record.key, record)?;
+        let value = self.value.read(&self.topic, record.value, record)?;
+        let headers = headers(record, [key, value])
+            .map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
+        Ok(Content {
+            key: key.owned(),
+            value: value.owned(),
+            headers: headers.collect(),
+            timestamp_ms: record.timestamp.map_or(-1, |time| time.0),
+        })
+    }
+}
+
+impl PartReader {
+    fn read<'a>(
+        &'a mut self,
+        topic: &str,
+        stored: Option<&'a [u8]>,
+        record: &ConsumerRecord<'_>,
+    ) -> Result<Part<&'a [u8]>, SerdeError> {
+        let Some(stored) = stored else { return Ok(Part::Null) };
+        let Some(deserializer) = &mut self.deserializer else { return Ok(Part::Stored(stored)) };
+        let name = self.part.header().as_bytes();
+        let header = record.headers.filter(|header| header.key == name).last();
+        self.decoded.clear();
+        match deserializer.decode(topic, stored, header.and_then(|it| it.value), &mut self.decoded)
+        {
+            Ok(Some(decoded)) if decoded.is_json => {
+                self.canonical.clear();
+                canonical_json::write(&mut self.canonical, &self.decoded);
+                Ok(Part::Decoded(&self.canonical))
+            }
+            Ok(Some(_)) => Ok(Part::Decoded(&self.decoded)),
+            // A big-endian number can look like a schema id.
+            Ok(None) | Err(SerdeError::Data(_)) => Ok(Part::Stored(stored)),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Part<&[u8]> {
+    fn hash(self, mut hasher: SipHasher13) -> u128 {
+        let (tag, bytes) = match self {
+            Part::Null => return 0,
+            Part::Stored(bytes) => (0, bytes),
+            Part::Decoded(bytes) => (1, bytes),
+        };
+        hasher.write(bytes);
+        hasher.write_u8(tag);
+        hasher.finish128().as_u128()
+    }
+
+    fn owned(self) -> Part<Vec<u8>> {
+        match self {
+            Part::Null => Part::Null,
+            Part::Stored(bytes) => Part::Stored(bytes.to_vec()),
+            Part::Decoded(bytes) => Part::Decoded(bytes.to_vec()),
+        }
+    }
+}
+
+/// Returns the headers, without those that name the schema of a decoded key or value.
+fn headers<'r>(
+    record: &ConsumerRecord<'r>,
+    parts: [Part<&[u8]>; 2],
+) -> impl Iterator<Item = (&'r [u8], Option<&'r [u8]>)> + use<'r> {
+    let [has_decoded_key, has_decoded_value] = parts.map(|part| matches!(part, Part::Decoded(_)));
+    let is_schema_id = move |name: &[u8]| {
+        has_decoded_key && name == RecordPart::Key.header().as_bytes()
+            || has_decoded_value && name == RecordPart::Value.header().as_bytes()
+    };
+    let pairs = record.headers.map(|header| (header.key, header.value));
+    pairs.filter(move |(name, _)| !is_schema_id(name))
+}

@@ -1,0 +1,140 @@
+//! Reads one of the two topics, a partition at a time.
+
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
+
+use super::content::{Content, ContentReader};
+use super::{DiffError, Entry, Position, Run};
+use crate::client::{ConsumerRecord, Fetched};
+use crate::registry::RegistryClient;
+use crate::registry::serdes::SerdeError;
+use crate::tools::read::blocking::FetchReader;
+use crate::tools::read::range_reader::Ranges;
+use crate::tools::{Endpoint, ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicName, TopicPartition};
+
+/// A topic to compare.
+pub struct DiffTopic<'a> {
+    /// Its cluster.
+    pub endpoint: Endpoint<'a>,
+    /// Its name.
+    pub name: TopicName,
+    /// The offsets to read in each of its partitions.
+    pub ranges: Ranges,
+    /// Where its schema ids are looked up.
+    pub registry: Option<RegistryClient>,
+}
+
+pub(super) struct SideReader<'a> {
+    index: usize,
+    pub name: TopicName,
+    run: &'a Run<'a>,
+    /// The partitions that have not been started.
+    unread: Ranges,
+    reader: FetchReader<'a>,
+    contents: ContentReader,
+    /// The next records of the current partition.
+    pub entries: VecDeque<Entry>,
+}
+
+impl<'a> SideReader<'a> {
+    pub fn new(index: usize, topic: DiffTopic<'a>, run: &'a Run<'a>) -> SideReader<'a> {
+        let DiffTopic { endpoint, name, ranges, registry } = topic;
+        SideReader {
+            index,
+            contents: ContentReader::new(name.as_str(), registry.as_ref(), run.params.is_raw),
+            name,
+            run,
+            unread: ranges,
+            reader: FetchReader::new(endpoint, run.reporter),
+            entries: VecDeque::new(),
+        }
+    }
+
+    /// Moves to the next partition. Returns false if there is none.
+    pub fn start_partition(&mut self) -> Result<bool, DiffError> {
+        let Some((tp, range)) = self.unread.pop_first() else { return Ok(false) };
+        self.start(tp, range)?;
+        Ok(true)
+    }
+
+    /// Returns the record at an index of `entries`, or `None` if the partition ends before it.
+    #[inline]
+    pub fn peek(&mut self, index: usize) -> Result<Option<Entry>, DiffError> {
+        while self.entries.len() <= index {
+            let Some((fetched, end)) = self.next_fetch()? else { return Ok(None) };
+            self.add_entries(&fetched, end).map_err(|error| self.error(error))?;
+        }
+        Ok(Some(self.entries[index]))
+    }
+
+    /// Reads a record again. Returns `None` if it was deleted.
+    pub fn read_content(&mut self, position: Position) -> Result<Option<Content>, DiffError> {
+        let Position { partition, offset } = position;
+        self.start(TopicPartition { topic: self.name.clone(), partition }, offset..offset.next())?;
+        let Some((fetched, _)) = self.next_fetch()? else { return Ok(None) };
+        let flow = fetched.for_each(|record| {
+            if record.offset != offset {
+                return ControlFlow::Break(None);
+            }
+            let content = self.contents.content(record);
+            ControlFlow::Break(Some(content.map_err(|error| undecodable(&fetched, record, &error))))
+        });
+        let content = flow.map_err(|error| self.error(error.into()))?.break_value().flatten();
+        content.transpose().map_err(|error| self.error(error))
+    }
+
+    pub fn error(&self, error: ToolError) -> DiffError {
+        DiffError { side: self.index, error }
+    }
+
+    fn start(&mut self, tp: TopicPartition, range: Range<Offset>) -> Result<(), DiffError> {
+        self.reader.start(Ranges::from([(tp, range)])).map_err(|error| self.error(error))
+    }
+
+    fn next_fetch(&mut self) -> Result<Option<(Fetched, Offset)>, DiffError> {
+        self.reader.next_fetch().map_err(|error| self.error(error))
+    }
+
+    fn add_entries(&mut self, fetched: &Fetched, end: Offset) -> Result<(), ToolError> {
+        let Run { params, hasher, progress, offsets_count, .. } = self.run;
+        let tp = fetched.tp();
+        if let Some(skipped) = fetched.skipped() {
+            let message = format!("{tp}: offset {} was deleted before it was read", skipped.start);
+            return Err(ToolError::new(ToolErrorKind::SourceGap, message)
+                .hint("leave out the oldest records, as with -o @-1d"));
+        }
+
+        let flow = fetched.for_each(|record| {
+            if record.offset >= end {
+                return ControlFlow::Break(Ok(()));
+            }
+            let timestamp_ms = record.timestamp.map_or(-1, |time| time.0);
+            if !params.times.contains(timestamp_ms) {
+                return ControlFlow::Continue(());
+            }
+            match self.contents.digest(record, params.mode, *hasher) {
+                Ok(digest) => self.entries.push_back(Entry {
+                    digest,
+                    position: Position { partition: tp.partition, offset: record.offset },
+                    timestamp_ms,
+                    has_key: record.key.is_some(),
+                    is_tombstone: record.value.is_none(),
+                }),
+                Err(error) => return ControlFlow::Break(Err(undecodable(fetched, record, &error))),
+            }
+            ControlFlow::Continue(())
+        })?;
+
+        let read = fetched.next_offset().min(end) - fetched.from_offset();
+        offsets_count.set(offsets_count.get() + read.get().unsigned_abs());
+        progress(offsets_count.get());
+        flow.break_value().unwrap_or(Ok(()))
+    }
+}
+
+fn undecodable(fetched: &Fetched, record: &ConsumerRecord<'_>, error: &SerdeError) -> ToolError {
+    let message = format!("cannot decode {}, offset {}: {error}", fetched.tp(), record.offset);
+    ToolError::new(ToolErrorKind::Undecodable, message)
+        .hint("--raw compares the stored bytes without a schema registry")
+}
