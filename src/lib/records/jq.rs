@@ -12,9 +12,9 @@ mod demand;
 mod document;
 mod edit;
 mod eval;
-mod exception;
 mod expr;
 mod input;
+mod messages;
 mod number;
 mod operators;
 mod outline;
@@ -25,6 +25,7 @@ mod strings;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod text;
 mod value;
 mod write;
 
@@ -33,12 +34,13 @@ use std::sync::Arc;
 
 use self::demand::Demand;
 pub use self::edit::{Edit, EditedRecord};
-use self::eval::{Emit, Evaluator, Flow};
-use self::exception::{Exception, Quoting};
+use self::eval::Evaluator;
 use self::expr::Program;
 pub use self::input::JqInput;
+use self::messages::Quoting;
 use self::outline::Outline;
 use self::stack::StackBase;
+use self::value::exception::{Emit, Exception, Flow};
 use self::value::{BYTES_MAX, Guard, ITEMS_MAX, Object, Value, too_large};
 use self::write::Style;
 use super::jsonl::Embed;

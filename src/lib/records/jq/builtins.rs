@@ -7,13 +7,11 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use jaq_core::ops::Math;
 use sha2::Sha256;
 
-use super::exception::{Exception, Outcome};
 use super::number::Number;
 use super::operators::{self, calculate, compare, compare_totally, equals};
-use super::value::{Items, Members, Value};
+use super::value::exception::{Exception, Outcome};
+use super::value::{Builtin, Items, Members, Value};
 use super::{dates, paths, strings, write};
-
-pub(super) type Builtin = for<'a> fn(Value<'a>, &[Value<'a>]) -> Outcome<'a>;
 
 pub(super) const HMAC_WITHOUT_KEY: &str =
     "the key of hmac is missing, empty or not a string; for hmac(env.NAME), export NAME";

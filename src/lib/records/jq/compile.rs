@@ -8,8 +8,8 @@ use jaq_core::ops::Math;
 use jaq_core::path::{Opt, Part};
 
 use super::builtins;
-use super::exception::Quoting;
 use super::expr::{Assignment, Binder, Computation, Expr, Kind, Literal, PatternSource, Program};
+use super::messages::Quoting;
 use super::number::Number;
 use super::pattern::{Pattern, Search};
 use super::stack::StackBase;

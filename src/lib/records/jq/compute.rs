@@ -4,13 +4,14 @@ use std::mem::take;
 
 use jaq_core::ops::Math;
 
-use super::eval::{Emit, Env, Evaluator, Flow, is_single, variable};
-use super::exception::{Exception, Outcome};
+use super::eval::{Env, Evaluator, is_single, variable};
 use super::expr::{Assignment, Binder, Computation, Expr, PatternSource};
 use super::operators::{calculate, test};
 use super::paths;
 use super::pattern::{Pattern, Search};
-use super::value::{ITEMS_MAX, Items, Members, Text, Value, too_large};
+use super::text::Text;
+use super::value::exception::{Emit, Exception, Flow, Outcome};
+use super::value::{ITEMS_MAX, Items, Members, Value, too_large};
 
 impl<'a> Evaluator<'a> {
     pub fn compute(

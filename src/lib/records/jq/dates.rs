@@ -6,9 +6,8 @@ use jiff::fmt::strtime::{BrokenDownTime, Config, PosixCustom};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Span, Timestamp, Zoned};
 
-use super::builtins::Builtin;
-use super::exception::{Exception, Outcome};
-use super::value::Value;
+use super::value::exception::{Exception, Outcome};
+use super::value::{Builtin, Value};
 
 /// The conversions that jiff and the C library agree on.
 const PRINTED: &str = "%AaBbCcDdeFGgHhIjklMmnPpRrSsTtUuVWwXxYyZz";
@@ -45,8 +44,10 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
 }
 
 fn at_second<'a>(seconds: f64, zone: TimeZone) -> Outcome<'a, Zoned> {
-    let time = Timestamp::from_second(seconds as i64).ok().filter(|_| !seconds.is_nan());
-    Ok(time.ok_or_else(out_of_range)?.to_zoned(zone))
+    match Timestamp::from_second(seconds as i64) {
+        Ok(time) if !seconds.is_nan() => Ok(time.to_zoned(zone)),
+        _ => Err(out_of_range()),
+    }
 }
 
 fn break_down<'a>(value: &Value<'a>, zone: TimeZone) -> Outcome<'a> {

@@ -2,8 +2,7 @@
 
 use std::ops::Range;
 
-use super::number::Number;
-use super::value::{Array, Object, Text, Value};
+use super::text::Text;
 use crate::records::json::{self, Observer, Scanner, SyntaxError};
 
 /// Valid JSON and the position of each value in it.
@@ -55,19 +54,6 @@ impl<'a> Document<'a> {
 }
 
 impl<'a> Node<'a> {
-    pub fn value(self) -> Value<'a> {
-        let json = self.json();
-        match json.as_bytes().first() {
-            Some(b'"') => Value::String(self.decode(json)),
-            Some(b'{') => Value::Object(Object::Parsed(self)),
-            Some(b'[') => Value::Array(Array::Parsed(self)),
-            Some(b't') => Value::Bool(true),
-            Some(b'f') => Value::Bool(false),
-            Some(b'n') | None => Value::Null,
-            Some(_) => Value::Number(Number::of_json(json)),
-        }
-    }
-
     /// Returns the value as it is written.
     pub fn json(self) -> &'a str {
         self.slice(self.entry().start, self.entry().end)
@@ -163,7 +149,7 @@ impl<'a> Node<'a> {
         &self.document.text.as_bytes()[entry.name_start as usize + 1..entry.name_end as usize - 1]
     }
 
-    fn decode(self, quoted: &'a str) -> Text<'a> {
+    pub fn decode(self, quoted: &'a str) -> Text<'a> {
         if self.document.has_escapes && quoted.contains('\\') {
             Text::decoded(json::lossy_text(quoted), quoted)
         } else {

@@ -3,9 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::exception::{Exception, Outcome};
 use super::number::Number;
 use super::operators::equals;
+use super::value::exception::{Exception, Outcome};
 use super::value::{Object, Value};
 use super::write::{self, Style};
 use crate::records::record::RecordView;

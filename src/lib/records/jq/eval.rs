@@ -1,15 +1,13 @@
 //! Evaluates the forms that can be paths. An expression passes each output to a callback, so that
 //! bindings live on the stack and a step allocates nothing.
 
-use super::exception::{Exception, Outcome};
 use super::expr::{Binder, Computation, Expr, Kind};
 use super::operators::{equals, test};
 use super::paths;
 use super::stack::StackBase;
 use super::value::Value;
+use super::value::exception::{Emit, Exception, Flow, Outcome};
 
-pub(super) type Flow<'a> = Outcome<'a, ()>;
-pub(super) type Emit<'e, 'a, T = Value<'a>> = &'e mut dyn FnMut(T) -> Flow<'a>;
 pub(super) type Env<'s, 'a> = Option<&'s Scope<'s, 'a>>;
 
 pub(super) struct Evaluator<'a> {
@@ -494,7 +492,8 @@ impl<'a> Item<'a> for Located<'a> {
                 Value::Null | Value::Bool(_) => equals(&value, &self.value),
                 _ => value.is(&self.value),
             };
-            emit(Located { value, path: self.path.clone().filter(|_| is_input) })
+            let path = if is_input { self.path.clone() } else { None };
+            emit(Located { value, path })
         })
     }
 }

@@ -4,10 +4,10 @@
 
 use jaq_core::ops::{Cmp, Math};
 
-use super::builtins::Builtin;
 use super::number::Number;
 use super::pattern::{Pattern, Search};
-use super::value::{Text, Value};
+use super::text::Text;
+use super::value::{Builtin, Value};
 
 pub(super) struct Program {
     pub main: Expr,

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use jaq_core::ops::Math;
 use num_bigint::{BigInt, Sign};
 
-use super::value::Text;
+use super::text::Text;
 
 /// Longer integers are computed as floats, which bounds the cost of an operation.
 const EXACT_DIGITS_MAX: usize = 1000;
@@ -88,7 +88,8 @@ impl<'a> Number<'a> {
         if let Some(exact) = self.calculate_exactly(operator, other) {
             return Some(exact);
         }
-        let (a, b) = (self.to_f64(), other.to_f64());
+        let a = self.to_f64();
+        let b = other.to_f64();
         Some(Number::of_f64(match operator {
             Math::Add => a + b,
             Math::Sub => a - b,
@@ -157,7 +158,8 @@ impl<'a> Number<'a> {
         if let (Number::Integer(a), Number::Integer(b)) = (self, other) {
             return a.cmp(b);
         }
-        let (a, b) = (self.to_f64(), other.to_f64());
+        let a = self.to_f64();
+        let b = other.to_f64();
         match a.partial_cmp(&b) {
             None => b.is_nan().cmp(&a.is_nan()),
             Some(Ordering::Equal) => {

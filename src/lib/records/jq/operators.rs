@@ -4,9 +4,10 @@ use std::cmp::Ordering;
 
 use jaq_core::ops::{Cmp, Math};
 
-use super::exception::{Exception, Outcome};
 use super::number::Number;
-use super::value::{BYTES_MAX, Object, Text, Value, too_large};
+use super::text::Text;
+use super::value::exception::{Exception, Outcome};
+use super::value::{BYTES_MAX, Object, Value, too_large};
 
 pub(super) fn calculate<'a>(left: Value<'a>, operator: Math, right: &Value<'a>) -> Outcome<'a> {
     let result = match (left, operator, right) {
@@ -133,7 +134,8 @@ fn compare_by(
         (Value::Number(a), Value::Number(b)) => numbers(a, b),
         (Value::String(a), Value::String(b)) => str::cmp(a, b),
         (Value::Array(a), Value::Array(b)) => {
-            let (a, b) = (a.items(), b.items());
+            let a = a.items();
+            let b = b.items();
             for (a, b) in a.iter().zip(b.iter()) {
                 let ordering = compare_by(a, b, numbers);
                 if ordering.is_ne() {
@@ -143,8 +145,10 @@ fn compare_by(
             a.len().cmp(&b.len())
         }
         (Value::Object(a), Value::Object(b)) => {
-            let (a, b) = (a.members(), b.members());
-            let (a, b) = (a.sorted(), b.sorted());
+            let a = a.members();
+            let b = b.members();
+            let a = a.sorted();
+            let b = b.sorted();
             let mut ordering =
                 a.iter().map(|(name, _)| &***name).cmp(b.iter().map(|(name, _)| &***name));
             for (a, b) in a.iter().zip(&b) {

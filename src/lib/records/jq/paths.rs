@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::exception::{Exception, Outcome};
 use super::operators::{compare_totally, equals};
+use super::value::exception::{Exception, Outcome};
 use super::value::{DEPTH_MAX, ITEMS_MAX, Items, Members, Object, Value, too_deep, too_large};
 
 /// `.[key]`. The key of a slice is an object with `start` and `end`.
@@ -25,7 +25,8 @@ pub(super) fn index<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
             Ok(Value::String(text.slice(offset(range.start)..offset(range.end))))
         }
         (Value::Array(array), Value::Array(wanted)) => {
-            let (items, wanted) = (array.items(), wanted.items());
+            let items = array.items();
+            let wanted = wanted.items();
             if wanted.is_empty() {
                 return Ok(Vec::new().into());
             }

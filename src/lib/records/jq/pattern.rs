@@ -8,10 +8,10 @@ use std::sync::OnceLock;
 use fancy_regex::{Captures, Regex, RegexBuilder};
 use jaq_core::ops::Math;
 
-use super::eval::{Emit, Flow};
-use super::exception::{Exception, Outcome};
 use super::operators::calculate;
-use super::value::{Items, Text, Value};
+use super::text::Text;
+use super::value::exception::{Emit, Exception, Flow, Outcome};
+use super::value::{Items, Value};
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Search {
@@ -98,15 +98,15 @@ impl Pattern {
             Search::Test => {
                 emit(Value::Bool(self.regex_for(text)?.is_match(&**text).map_err(gave_up)?))
             }
-            Search::Match => self.for_each(text, &mut |found| emit(found.to_object())),
-            Search::Capture => self.for_each(text, &mut |found| emit(found.named_groups())),
-            Search::Scan => self.for_each(text, &mut |found| match found.captures.len() {
+            Search::Match => self.each_match(text, &mut |found| emit(found.to_object())),
+            Search::Capture => self.each_match(text, &mut |found| emit(found.named_groups())),
+            Search::Scan => self.each_match(text, &mut |found| match found.captures.len() {
                 1 => emit(found.group(0)),
                 len => emit((1..len).map(|index| found.group(index)).collect()),
             }),
             Search::Splits => {
                 let mut start = 0;
-                self.for_each(text, &mut |found| {
+                self.each_match(text, &mut |found| {
                     let piece = text.slice(start..found.range.start);
                     start = found.range.end;
                     emit(Value::String(piece))
@@ -126,7 +126,7 @@ impl Pattern {
     ) -> Flow<'a> {
         let mut results = Items::default();
         let mut start = 0;
-        self.for_each(text, &mut |found| {
+        self.each_match(text, &mut |found| {
             let gap = Value::String(text.slice(start..found.range.start));
             start = found.range.end;
             for (index, replacement) in replace(found.named_groups())?.iter().enumerate() {
@@ -144,7 +144,7 @@ impl Pattern {
     }
 
     /// Unlike the iterators of the regex crates, jq finds an empty match right after another match.
-    fn for_each<'a>(
+    fn each_match<'a>(
         &self,
         text: &Text<'a>,
         each: &mut dyn FnMut(Found<'_, 'a>) -> Flow<'a>,

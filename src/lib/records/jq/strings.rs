@@ -5,13 +5,13 @@ use base64::engine::general_purpose::{GeneralPurpose, NO_PAD, STANDARD};
 use jaq_core::ops::Math;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::builtins::Builtin;
 use super::document::Document;
-use super::exception::{Exception, Outcome};
 use super::number::Number;
 use super::operators::{calculate, split};
 use super::paths;
-use super::value::{BYTES_MAX, Text, Value, too_large};
+use super::text::Text;
+use super::value::exception::{Exception, Outcome};
+use super::value::{BYTES_MAX, Builtin, Value, too_large};
 use super::write::{to_json, to_text};
 
 pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {

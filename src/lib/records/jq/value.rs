@@ -1,15 +1,16 @@
 //! The values of an expression. They borrow from the record, and are copied when they change.
 
-use std::borrow::Borrow;
-use std::hash::{Hash, Hasher};
+pub(super) mod exception;
+
 use std::ops::Deref;
 use std::rc::Rc;
 
 use indexmap::IndexMap;
 
+use self::exception::{Exception, Outcome};
 use super::document::Node;
-use super::exception::{Exception, Outcome};
 use super::number::Number;
+use super::text::Text;
 
 /// Bounds the recursion of everything that walks a value. A record nests at most 512 levels.
 pub(super) const DEPTH_MAX: usize = 600;
@@ -17,6 +18,9 @@ pub(super) const DEPTH_MAX: usize = 600;
 pub(super) const BYTES_MAX: usize = 256 << 20;
 /// The maximum length of an array, and number of results for one record.
 pub(super) const ITEMS_MAX: usize = 1 << 23;
+
+/// A filter that maps its input and the values of its arguments to one output.
+pub(super) type Builtin = for<'a> fn(Value<'a>, &[Value<'a>]) -> Outcome<'a>;
 
 #[derive(Clone, Default)]
 pub(super) enum Value<'a> {
@@ -27,13 +31,6 @@ pub(super) enum Value<'a> {
     String(Text<'a>),
     Array(Array<'a>),
     Object(Object<'a>),
-}
-
-#[derive(Clone)]
-pub(super) enum Text<'a> {
-    Borrowed(&'a str),
-    /// With the JSON string that it was decoded from, if any.
-    Shared(Rc<(String, Option<&'a str>)>),
 }
 
 #[derive(Clone)]
@@ -223,36 +220,18 @@ pub(super) fn too_deep<'a>() -> Exception<'a> {
     Exception::fatal("a value is nested deeper than 600 levels", &[])
 }
 
-impl<'a> Text<'a> {
-    pub fn decoded(text: String, json: &'a str) -> Text<'a> {
-        Text::Shared(Rc::new((text, Some(json))))
-    }
-
-    /// Returns the JSON string that the text was decoded from, if that has escapes.
-    pub fn source(&self) -> Option<&'a str> {
-        match self {
-            Text::Borrowed(_) => None,
-            Text::Shared(shared) => shared.1,
+impl<'a> Node<'a> {
+    pub fn value(self) -> Value<'a> {
+        let json = self.json();
+        match json.as_bytes().first() {
+            Some(b'"') => Value::String(self.decode(json)),
+            Some(b'{') => Value::Object(Object::Parsed(self)),
+            Some(b'[') => Value::Array(Array::Parsed(self)),
+            Some(b't') => Value::Bool(true),
+            Some(b'f') => Value::Bool(false),
+            Some(b'n') | None => Value::Null,
+            Some(_) => Value::Number(Number::of_json(json)),
         }
-    }
-
-    /// Returns a part of the text, without a copy if it is borrowed.
-    pub fn slice(&self, range: std::ops::Range<usize>) -> Text<'a> {
-        match self {
-            Text::Borrowed(text) => Text::Borrowed(&text[range]),
-            Text::Shared(shared) => shared.0[range].to_owned().into(),
-        }
-    }
-
-    pub fn append(mut self, suffix: &str) -> Text<'a> {
-        if let Text::Shared(shared) = &mut self
-            && let Some((text, source)) = Rc::get_mut(shared)
-        {
-            text.push_str(suffix);
-            *source = None;
-            return self;
-        }
-        [&self, suffix].concat().into()
     }
 }
 
@@ -428,48 +407,11 @@ impl<'a> Members<'a> {
     }
 }
 
-impl Deref for Text<'_> {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        match self {
-            Text::Borrowed(text) => text,
-            Text::Shared(shared) => &shared.0,
-        }
-    }
-}
-
-impl Borrow<str> for Text<'_> {
-    fn borrow(&self) -> &str {
-        self
-    }
-}
-
-impl PartialEq for Text<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        **self == **other
-    }
-}
-
-impl Eq for Text<'_> {}
-
-impl Hash for Text<'_> {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        (**self).hash(state);
-    }
-}
-
 impl<'a> Deref for Items<'a> {
     type Target = [Value<'a>];
 
     fn deref(&self) -> &[Value<'a>] {
         &self.values
-    }
-}
-
-impl From<String> for Text<'_> {
-    fn from(text: String) -> Self {
-        Text::Shared(Rc::new((text, None)))
     }
 }
 

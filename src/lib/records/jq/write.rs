@@ -1,9 +1,10 @@
 //! Writes values as JSON.
 
 use super::document::Node;
-use super::exception::Outcome;
 use super::number::Number;
-use super::value::{Array, BYTES_MAX, Object, Text, Value, too_large};
+use super::text::Text;
+use super::value::exception::Outcome;
+use super::value::{Array, BYTES_MAX, Object, Value, too_large};
 use crate::records::{json, jsonl};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -121,7 +122,7 @@ impl Writer {
         source: Option<Node<'a>>,
         children: &mut dyn Iterator<Item = (Option<&'v Text<'a>>, &'v Value<'a>)>,
     ) -> Outcome<'a, ()> {
-        let source = source.filter(|_| self.style == Style::Verbatim);
+        let source = if self.style == Style::Verbatim { source } else { None };
         let (gaps, end) = source.map(Node::layout).unwrap_or_default();
         let mut is_empty = true;
         for (index, (name, value)) in children.enumerate() {

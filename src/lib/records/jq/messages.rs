@@ -1,35 +1,9 @@
-//! Why an evaluation ends early, and the message for it.
+//! Words an error, with or without the data in it.
 
 use super::value::Value;
+use super::value::exception::{Exception, Message, Outcome};
 use super::write;
 use crate::records::text::excerpt;
-
-pub(super) type Outcome<'a, T = Value<'a>> = Result<T, Exception<'a>>;
-
-/// An error or a jump.
-pub(super) enum Exception<'a> {
-    /// An error that jq has too. `try` catches it.
-    Error(Box<Message<'a>>),
-    /// The argument of `error`. `try` catches it.
-    Raised(Box<Value<'a>>),
-    /// An error that jq does not have. If `try` caught it, the result would differ from jq's.
-    Fatal(Box<Message<'a>>),
-    /// The expression touched the record's `key` or `value`, which is not UTF-8.
-    Unreadable(&'static str),
-    /// `break`, with the identity of its label.
-    Break(usize),
-    /// The consumer of a generator needs no more outputs.
-    Stop,
-}
-
-/// A message that is formatted only if it is shown, with or without the data in it.
-///
-/// In the template, `%t` is the type of the next operand, `%v` its type and the start of its JSON,
-/// `%j` the start of its JSON, and `%s` the text of a string.
-pub(super) struct Message<'a> {
-    template: &'static str,
-    operands: Vec<Value<'a>>,
-}
 
 /// Which operands a message shows.
 #[derive(Clone, Copy)]
@@ -40,16 +14,6 @@ pub(super) enum Quoting<'c> {
 }
 
 impl<'a> Exception<'a> {
-    #[cold]
-    pub fn error(template: &'static str, operands: &[&Value<'a>]) -> Exception<'a> {
-        Exception::Error(Message::new(template, operands))
-    }
-
-    #[cold]
-    pub fn fatal(template: &'static str, operands: &[&Value<'a>]) -> Exception<'a> {
-        Exception::Fatal(Message::new(template, operands))
-    }
-
     /// Returns the input of a `catch` handler, or the exception if `try` does not catch it.
     pub fn caught(self) -> Outcome<'a> {
         match self {
@@ -57,10 +21,6 @@ impl<'a> Exception<'a> {
             Exception::Raised(value) => Ok(*value),
             other => Err(other),
         }
-    }
-
-    pub fn is_catchable(&self) -> bool {
-        matches!(self, Exception::Error(_) | Exception::Raised(_))
     }
 
     /// Returns the message for a person.
@@ -76,12 +36,7 @@ impl<'a> Exception<'a> {
     }
 }
 
-impl<'a> Message<'a> {
-    fn new(template: &'static str, operands: &[&Value<'a>]) -> Box<Message<'a>> {
-        let operands = operands.iter().copied().cloned().collect();
-        Box::new(Message { template, operands })
-    }
-
+impl Message<'_> {
     fn format(&self, quoting: Quoting<'_>) -> String {
         let mut pieces = self.template.split('%');
         let mut text = pieces.next().unwrap_or_default().to_owned();
