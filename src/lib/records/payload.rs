@@ -17,7 +17,9 @@ const INDENT_LEVELS_MAX: usize = 32;
 pub enum Style {
     /// Text if they are printable UTF-8.
     Detect,
+    /// Always text.
     Text,
+    /// Always hex.
     Hex,
 }
 

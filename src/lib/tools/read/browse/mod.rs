@@ -22,7 +22,9 @@ pub use record::{Fragment, Payload, Record, Syntax};
 
 /// What a [`Browser`] connects to, and how it decodes records.
 pub struct BrowserConfig {
+    /// The config of each reader's client.
     pub client: ClientConfig,
+    /// What every list decodes and selects.
     pub pipeline: Pipeline,
     /// How keys and values are shown.
     pub styles: [Style; 2],
@@ -46,9 +48,11 @@ pub struct Browser {
 /// The records that a list shows.
 #[derive(Clone)]
 pub struct Selection {
+    /// The topic to read.
     pub topic: TopicName,
     /// `None` selects all partitions.
     pub partition: Option<i32>,
+    /// Applies after the filters of the pipeline.
     pub search: Search,
 }
 

@@ -65,6 +65,7 @@ pub struct Cursor {
 
 /// The next records of a page, and the state of its scan.
 pub struct Batch {
+    /// In the order of the request.
     pub records: Vec<Record>,
     /// Where the page began.
     pub origin: Cursor,
@@ -99,6 +100,7 @@ pub enum ReadEnd {
 
 /// Why a reader has stopped.
 pub struct ReadError {
+    /// What failed and why.
     pub message: String,
     /// Whether a new reader may succeed once the cluster has recovered.
     pub is_retriable: bool,

@@ -12,11 +12,15 @@ const PREVIEW_BYTES_MAX: usize = 512;
 
 /// A record after decoding.
 pub struct Record {
+    /// The partition index.
     pub partition: i32,
+    /// The offset in that partition.
     pub offset: i64,
     /// In milliseconds since 1970, or -1.
     pub timestamp: i64,
+    /// The start of the key.
     pub key: Payload,
+    /// The start of the value.
     pub value: Payload,
     /// The names and values of the first headers.
     pub headers: Vec<(Payload, Payload)>,
@@ -40,12 +44,17 @@ pub type Fragment = (Syntax, String);
 /// What a [`Fragment`] shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Syntax {
+    /// Text that is not JSON, or JSON punctuation.
     Text,
+    /// Binary data.
     Hex,
     /// A remark that is not part of the record, such as `null`.
     Note,
+    /// The name of a member.
     JsonName,
+    /// A string value.
     JsonString,
+    /// A number, a boolean or null.
     JsonLiteral,
 }
 

@@ -47,10 +47,15 @@ pub type Sink<'a> = dyn FnMut(&RecordView<'_>, Embed, Option<&str>) -> Result<()
 /// What the user has typed to find records. Each kind is a flag of `klog consume`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Search {
+    /// No filter.
     All,
+    /// `--grep`.
     Grep(String),
+    /// `--key`.
     Key(String),
+    /// `--where`.
     Where(String),
+    /// `--jq`.
     Jq(String),
 }
 
