@@ -68,7 +68,10 @@ impl Fixture {
     }
 
     fn run(&self, arguments: &[&str]) -> CommandOutput {
-        CommandOutput::from_output(&self.command(arguments).output().unwrap())
+        let mut output = self.command(arguments).output().unwrap();
+        // A pipe gets the stored bytes.
+        output.stdout = String::from_utf8_lossy(&output.stdout).into_owned().into_bytes();
+        CommandOutput::from_output(&output)
     }
 
     #[track_caller]
@@ -146,7 +149,9 @@ fn produce_records(fixture: &Fixture, rng: &mut Xorshift) -> Vec<Record> {
     let mut records = Vec::new();
     let mut input = String::new();
     for id in 0..RECORDS_COUNT {
-        let key = (rng.below(6) > 0).then(|| format!("k{}", rng.below(3)));
+        // A redrive takes a record with only headers for a reference to its original.
+        let has_key = id % 12 == 8 || rng.below(6) > 0;
+        let key = has_key.then(|| format!("k{}", rng.below(3)));
         let has_key_schema = rng.below(2) == 0;
         let stored_key = key
             .as_ref()
@@ -311,7 +316,7 @@ fn browse_and_the_console_never_take_a_bad_record_for_a_mismatch() {
         ("scan?", "where", ".value.debit == 5", cause),
         ("export?format=jsonl", "jq", "del(.value.name)", cause),
         ("export?format=jsonl&to=1", "jq", "del(.value.name)", r#"{"debit":5,"credit":7}"#),
-        ("scan?", "where", ".value.debit = 5", "edits the record"),
+        ("scan?", "where", ".value.debit = 6", "edits the record"),
         ("redrive?preview=on&target=t", "jq", ".value.name = \"x\"", "edits the record"),
     ] {
         let body = get(page, field, code);
@@ -444,8 +449,7 @@ fn copy_does_not_resume_with_other_filters() {
         "--key a --where true --sample 99%",
         "--key a --where true --sample 100% --partitioner fnv1a",
     ] {
-        run_words(&node, &format!("{copy} {changed} --json"), "")
-            .assert_failure(1, &["filter_changed"]);
+        run_words(&node, &format!("{copy} {changed}"), "").assert_failure(1, &["different filter"]);
     }
     ok_words(&node, &format!("{copy} {flags}"), "");
     assert_eq!(ok_words(&node, "consume to -e", ""), "1\n");

@@ -186,7 +186,8 @@ impl Deserializer {
             }
             Decoding::Local(local) => {
                 let local = local.clone();
-                let tagged = Tagged::read(bytes, header).filter(|_| has_id && !local.is_bare);
+                let tagged =
+                    if has_id && !local.is_bare { Tagged::read(bytes, header) } else { None };
                 return self.decode_local(&local, topic, bytes, tagged, out).map(Some);
             }
         };
@@ -434,13 +435,15 @@ fn encode_after_prefix(
     input: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<(), DataError> {
-    let tagged = Tagged::read(original, header).filter(|_| decoded.layout != Layout::Bare);
+    let tagged = if decoded.layout == Layout::Bare { None } else { Tagged::read(original, header) };
     let Some(mut tagged) = tagged else { return codec.encode(input, Scalars::Typed, out) };
     let is_protobuf = codec.schema.schema_type() == SchemaType::Protobuf;
     let indexes = is_protobuf.then(|| tagged.take_indexes()).transpose()?;
     out.extend_from_slice(&original[..original.len() - tagged.payload.len()]);
-    match indexes.filter(|_| decoded.layout != Layout::Named) {
-        Some(indexes) => codec.schema.encode_message(&indexes, input, out),
-        None => codec.encode(input, Scalars::Typed, out),
+    match indexes {
+        Some(indexes) if decoded.layout != Layout::Named => {
+            codec.schema.encode_message(&indexes, input, out)
+        }
+        Some(_) | None => codec.encode(input, Scalars::Typed, out),
     }
 }

@@ -1,7 +1,5 @@
 //! A jq expression as a stage: what it needs decoded, and what its errors mean.
 
-use std::sync::Arc;
-
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind, at};
 use super::needs::{Need, Needs};
 use crate::records::jq::{JqError, JqErrorKind, JqFilter};
@@ -13,9 +11,9 @@ use crate::tools::ToolError;
 #[derive(Clone, Debug)]
 pub struct Expression {
     pub(super) name: &'static str,
-    filter: Arc<JqFilter>,
+    filter: JqFilter,
     /// For [`OnError::Raw`]: the same expression, to which binary data is null.
-    lenient: Option<Arc<JqFilter>>,
+    lenient: Option<JqFilter>,
     needs: Needs,
     /// The needs if only the truth of the results counts.
     condition_needs: Needs,
@@ -31,10 +29,10 @@ impl Expression {
         let filter = JqFilter::parse(code)?;
         Ok(Expression {
             name,
-            lenient: (on_error == OnError::Raw).then(|| Arc::new(filter.lenient())),
+            lenient: (on_error == OnError::Raw).then(|| filter.lenient()),
             needs: needs_of(&filter, JqFilter::may_use),
             condition_needs: needs_of(&filter, JqFilter::may_select_by),
-            filter: Arc::new(filter),
+            filter,
         })
     }
 
