@@ -145,14 +145,9 @@ impl Warnings {
 }
 
 impl Framing {
-    /// Returns whether the input is text whose records have line numbers.
+    /// Returns whether the input is text that is decompressed and transcoded if necessary.
     pub fn is_text(&self) -> bool {
         !matches!(self, Framing::Delimited(_) | Framing::Whole | Framing::Format(_))
-    }
-
-    /// Returns whether the input is decompressed and transcoded. Other input is read byte for byte.
-    pub fn is_decoded(&self) -> bool {
-        self.is_text() || matches!(self, Framing::Format(format) if format.with_crlf().is_some())
     }
 
     /// Returns whether records can have timestamps.
@@ -178,7 +173,9 @@ impl Framing {
 
     /// Returns a warning if the input starts with a byte order mark that this framing keeps.
     pub fn encoding_warning(&self, start: &[u8]) -> Option<&'static str> {
-        (bom_len(start) > 0 && !self.is_decoded() && !matches!(self, Framing::Whole)).then_some(
+        let keeps_mark = matches!(self, Framing::Delimited(_))
+            || matches!(self, Framing::Format(format) if format.with_crlf().is_none());
+        (keeps_mark && bom_len(start) > 0).then_some(
             "the input starts with a byte order mark, which becomes part of the first record; \
              remove it with 'tail -c +4'",
         )

@@ -6,9 +6,9 @@
 use jiff::civil::Date;
 
 use super::node::{ListLayout, Member, Node};
-use super::number::{Count, DAY_MS, DAY_SECONDS, Domain, Number, NumberEncoding, SCALE_MAX, Step};
+use super::number::{Count, Domain, Number, NumberEncoding, SCALE_MAX, Step};
 use super::planner::{Planned, Planner};
-use super::random::Moment;
+use super::random::{DAY_MS, DAY_SECONDS, Moment};
 use super::text::{DATE, Text};
 use crate::schema::json::Json;
 

@@ -126,11 +126,11 @@ impl Generator {
     }
 
     fn find_value(&mut self) -> Result<(), SchemaError> {
-        let mut attempt = 0;
+        let mut attempt: usize = 0;
         loop {
             self.random.optional_percent = match attempt {
                 ..FULL_ATTEMPTS => random::OPTIONAL_PERCENT,
-                _ if attempt % 2 == 0 => 50,
+                _ if attempt.is_multiple_of(2) => 50,
                 _ => 0,
             };
             self.value.clear();

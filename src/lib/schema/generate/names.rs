@@ -15,8 +15,7 @@ use fake::faker::name::en as person;
 use fake::rand::SeedableRng as _;
 use fake::rand::rngs::SmallRng;
 
-use super::number::{DAY_MS, DAY_SECONDS};
-use super::random::Moment;
+use super::random::{DAY_MS, DAY_SECONDS, Moment};
 use super::text::{DATE, DATE_TIME, Text};
 
 const POOL_LEN: u64 = 4096;

@@ -2,12 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use super::random::{Moment, Random};
+use super::random::{DAY_MS, Moment, Random};
 use crate::schema::avro::binary::{write_bytes, write_long};
 use crate::schema::json::write_scalar;
 
-pub(in crate::schema) const DAY_SECONDS: i64 = 86_400;
-pub(in crate::schema) const DAY_MS: i64 = 1000 * DAY_SECONDS;
 /// The most fraction digits of a generated number.
 pub(in crate::schema) const SCALE_MAX: u32 = 15;
 /// How often a multiple is drawn until floating-point division confirms it.

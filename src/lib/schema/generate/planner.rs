@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 
 use super::names::{FieldName, Pools, TypicalRange};
 use super::node::{List, ListLayout, Node};
-use super::number::{Count, DAY_MS, Domain, Number, NumberEncoding, SCALE_MAX, Step};
-use super::random::{Moment, Random};
+use super::number::{Count, Domain, Number, NumberEncoding, SCALE_MAX, Step};
+use super::random::{DAY_MS, Moment, Random};
 use super::text::Text;
 use crate::schema::SchemaError;
 use crate::schema::error::excerpt;

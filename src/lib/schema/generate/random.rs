@@ -2,7 +2,8 @@
 
 /// How often an optional field has a value.
 pub(in crate::schema) const OPTIONAL_PERCENT: u8 = 85;
-const DAY_MS: i64 = 86_400_000;
+pub(super) const DAY_SECONDS: i64 = 86_400;
+pub(super) const DAY_MS: i64 = 1000 * DAY_SECONDS;
 
 pub(in crate::schema) struct Random {
     pub rng: fastrand::Rng,

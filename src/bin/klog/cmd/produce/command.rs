@@ -268,8 +268,9 @@ pub fn command() -> Subcommand {
              max.message.bytes limits the line length; a terminal limits typed lines to 4094 \
              bytes.\n\ngzip, zstd, a byte order mark, UTF-16 and CRLF or CR line endings are \
              detected at the start of the input and decoded. The records of an Avro container \
-             file are read as JSON. With -D, --whole, or -f with sizes, the input is read byte for \
-             byte.\n\n\
+             file are read as JSON. With -D, -f or --whole, the input is read byte for byte, \
+             except that a format of lines without sizes also accepts CRLF and a byte order \
+             mark.\n\n\
              Input format (-f):\n%t      topic\n\
              %p      partition\n%k      key\n\
              %v, %s  value\n%K, %V  key size, value size (-1 for null); must precede the field\n\

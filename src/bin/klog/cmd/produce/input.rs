@@ -132,7 +132,7 @@ fn read_once(
     out: Output,
 ) -> anyhow::Result<()> {
     let options = sink.options();
-    let is_text = options.framing.is_decoded();
+    let is_text = options.framing.is_text();
     let files = match &options.input {
         Input::Stdin => {
             let read_error = {
