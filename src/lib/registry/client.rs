@@ -143,11 +143,12 @@ impl RegistryClient {
         Ok(has_encryption_rule(&response))
     }
 
-    /// Returns the first subject that has this id, if the registry shows it.
-    pub(super) fn subject_of(&self, id: i32, subject: &str) -> Result<Option<String>> {
+    /// Returns the subjects that have this id, if the registry shows them.
+    pub(super) fn subjects_of(&self, id: i32, subject: &str) -> Result<Vec<String>> {
         let query = subject_query(Some(subject));
         let versions = self.get_if_available(&format!("/schemas/ids/{id}/versions{query}"))?;
-        Ok(string(&versions[0], "subject").ok())
+        let versions = versions.as_array().into_iter().flatten();
+        Ok(versions.filter_map(|version| string(version, "subject").ok()).collect())
     }
 
     /// Returns the schema with this GUID, from the cache if possible.

@@ -32,6 +32,8 @@ struct SourceSchema {
     text: SchemaText,
     /// Its version in the source topic's subject, if it is there.
     in_topic_subject: Option<SubjectVersion>,
+    /// Otherwise, the subjects that have it.
+    subjects: Vec<String>,
     /// The bytes that name it in the target, once it is registered there.
     prefix: Option<Vec<u8>>,
 }
@@ -95,7 +97,13 @@ impl SchemaTranslator {
 
         // Binary data can start like the id of any schema, and must not be changed.
         let is_certain = header.is_some() || schema.in_topic_subject.is_some();
-        if !is_certain && !self.decodes(bytes)? {
+        let other_part = match self.part {
+            RecordPart::Key => "-value",
+            RecordPart::Value => "-key",
+        };
+        let is_of_other_part = !schema.subjects.is_empty()
+            && schema.subjects.iter().all(|subject| subject.ends_with(other_part));
+        if !is_certain && (is_of_other_part || !self.decodes(bytes)?) {
             return Ok(None);
         }
         if !is_registered {
@@ -127,12 +135,16 @@ impl SchemaTranslator {
             Err(RegistryError::Rejected { status: 403, .. }) => None,
             found => found?,
         };
-        Ok(Some(SourceSchema { text, in_topic_subject, prefix: None }))
+        let subjects = match id {
+            SchemaId::Id(id) if in_topic_subject.is_none() => source.subjects_of(id, &subject)?,
+            SchemaId::Id(_) | SchemaId::Guid(_) => Vec::new(),
+        };
+        Ok(Some(SourceSchema { text, in_topic_subject, subjects, prefix: None }))
     }
 
     fn decodes(&mut self, bytes: &[u8]) -> Result<bool, RegistryError> {
         self.scratch.clear();
-        match self.deserializer.decode_lenient(&self.from, bytes, None, &mut self.scratch) {
+        match self.deserializer.decode(&self.from, bytes, None, &mut self.scratch) {
             Ok(decoded) => Ok(decoded.is_some()),
             Err(SerdeError::Data(_)) => Ok(false),
             Err(SerdeError::Schema(reason)) => Err(RegistryError::Schema(reason)),
@@ -149,14 +161,13 @@ impl SchemaTranslator {
         };
         let mut copy = SchemaCopy { source, target, referenced: &mut self.referenced, depth: 0 };
         let topic_subject = self.part.subject(&self.to);
-        let registered = match (&schema.in_topic_subject, id) {
-            (Some(version), _) => copy.version(version, &topic_subject)?,
-            (None, SchemaId::Id(number)) => {
-                let owner = source.subject_of(number, &self.part.subject(&self.from))?;
-                let subject = owner.and_then(|owner| record_subject(&owner, &self.from, &self.to));
+        let registered = match &schema.in_topic_subject {
+            Some(version) => copy.version(version, &topic_subject)?,
+            None => {
+                let mut subjects = schema.subjects.iter();
+                let subject = subjects.find_map(|it| record_subject(it, &self.from, &self.to));
                 copy.text(&schema.text, &subject.unwrap_or(topic_subject))?
             }
-            (None, SchemaId::Guid(_)) => copy.text(&schema.text, &topic_subject)?,
         };
         schema.prefix = Some(match (id, registered.guid) {
             (SchemaId::Guid(_), Some(guid)) => [&[1][..], &guid.0[..]].concat(),

@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::record::{InputRecord, RecordView};
 use klog::internal::registry::RegistryClient;
-use klog::internal::registry::serdes::{RecordPart, SchemaTranslator, TranslateError};
+use klog::internal::registry::serdes::{Decoding, RecordPart, SchemaTranslator, TranslateError};
 use klog::internal::tools::copy::resume::SchemaIds;
 use klog::internal::tools::copy::{Transform, Transformed};
 use klog::internal::tools::read::pipeline::{Map, Worker};
@@ -68,12 +68,14 @@ impl<'a> RecordTransform<'a> {
         out: Output,
     ) -> Option<RecordTransform<'a>> {
         let mut translators = Vec::new();
-        for (part, schema) in
-            [(RecordPart::Key, &args.key_schema), (RecordPart::Value, &args.value_schema)]
-        {
-            // The schema of a flag has the target's id already.
-            if let Some(registries) = registries.filter(|it| it.are_different() && schema.is_none())
-            {
+        let decodings = &filter.pipeline.decodings;
+        for (part, schema, decoding) in [
+            (RecordPart::Key, &args.key_schema, &decodings.key),
+            (RecordPart::Value, &args.value_schema, &decodings.value),
+        ] {
+            // The schema of a flag has the target's id already, and a binary number has none.
+            let may_have_id = schema.is_none() && !matches!(decoding, Some(Decoding::Primitive(_)));
+            if let Some(registries) = registries.filter(|it| may_have_id && it.are_different()) {
                 let source = (registries.source.clone(), args.from.as_str());
                 let target = (registries.target.clone(), args.to.as_str());
                 translators.push((part, SchemaTranslator::new(part, source, target)));
