@@ -50,7 +50,7 @@ pub struct ProduceArgs {
     /// Partitioner [default: murmur2]
     ///
     /// The default matches the Java client; kcat uses consistent_random.
-    #[arg(long, value_name = "NAME", value_parser = PARTITIONERS)]
+    #[arg(long, value_name = "NAME", value_parser = PARTITIONERS, hide_short_help = true)]
     pub partitioner: Option<String>,
     /// Compression: none, gzip, snappy, lz4 or zstd
     ///
@@ -62,7 +62,7 @@ pub struct ProduceArgs {
     /// With 0, a broker rejects a record by closing the connection, which can lose later ones. With
     /// 1, retries can duplicate or reorder records; -X max.in.flight.requests.per.connection=1
     /// preserves the order.
-    #[arg(long, value_parser = ["0", "1", "all"])]
+    #[arg(long, value_parser = ["0", "1", "all"], hide_short_help = true)]
     pub acks: Option<String>,
     /// Read from these files (- for stdin)
     #[arg(short, long, value_name = "FILE", num_args = 0.., value_parser = args::path)]
@@ -73,6 +73,7 @@ pub struct ProduceArgs {
     ///
     /// Without FILE, sends all of stdin as one record.
     #[arg(long, value_name = "FILE", num_args = 0.., value_parser = args::path)]
+    #[arg(hide_short_help = true)]
     pub whole: Option<Vec<PathBuf>>,
     /// Read records as printed by 'klog consume -J'
     ///
