@@ -146,7 +146,7 @@ export async function adminChecks({ origin, prefix }) {
     await open(`${origin}/groups?q=${prefix}`);
     await follow(group);
     await shows("#members", new RegExp(`<i>worker</i>.*${topic} 0`));
-    await shows("#offsets .num", /0 10 10 0$/);
+    await shows("#offsets .num", /0 10 10 0 0s$/);
     assert.ok((await runShownCommand()).includes(topic));
     await press("Delete group");
     await shows("#toasts", /has active members/);
@@ -169,7 +169,7 @@ export async function adminChecks({ origin, prefix }) {
     await shows("#plan [role=alert]", /changed since the preview/);
     await submit("Preview");
     await submit("Reset 1 partition");
-    await shows("#offsets .num", /0 5 10 5$/);
+    await shows("#offsets .num", /0 5 10 5 \d+[a-z]\w*$/);
     await page.locator(".chart polygon:visible").waitFor();
   });
 
@@ -211,13 +211,13 @@ export async function adminChecks({ origin, prefix }) {
     await shows("tbody .badge", /Stable share/);
     await follow(name);
     await shows("#members", new RegExp(`${name} 0`));
-    await shows("#offsets .num", /Start offset.* 6 0$/);
+    await shows("#offsets .num", /Start offset.* 6 0 0s$/);
     await member.stop();
     await shows("#members", /no active members/);
     await follow("Reset offsets");
     await submit("Preview");
     await submit("Reset 1 partition");
-    await shows("#offsets .num", /0 0 6 6$/);
+    await shows("#offsets .num", /0 0 6 6 \d+[a-z]\w*$/);
     await confirmAndLoad("Delete group");
     await eventually(() => assert.ok(!klog("group list").includes(name)));
   });

@@ -5,12 +5,12 @@ use klog::internal::protocol::api::k08_offset_commit::{
 };
 use serde_json::{Value, json};
 
-use crate::support::Node;
 use crate::support::cli::{klog, lines, ok};
 use crate::support::console::Console;
 use crate::support::http::{get, http_address};
 use crate::support::produce_process::{open_transaction, wait_for_exit};
 use crate::support::raw::RawConnection;
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// Creates topic `t` with ten records in partition 0, and commits an offset for that partition as
 /// group `g`.
@@ -143,4 +143,52 @@ fn empty_group_counts_the_uncommitted_partitions_of_only_its_own_topics() {
         [0, 1].map(|index| listed["groups"][index]["uncounted"].clone()),
         [json!(3), json!(10)]
     );
+}
+
+#[test]
+fn age_is_that_of_the_first_unread_record() {
+    const DAY_MS: i64 = 86_400_000;
+    let node = Node::start();
+    let now_ms = klog::internal::records::time::now_ms();
+    for days in [5, 3, 2] {
+        let record = json!({ "value": "v", "timestamp": now_ms - days * DAY_MS });
+        ok(&node, &["produce", "t", "-J", "--txn", "x"], record.to_string().as_bytes());
+    }
+    ok(&node, &["topic", "count", "t"], b"");
+    // The odd offsets are transaction markers.
+    let days_by_offset = [("0", 5), ("1", 3), ("4", 2), ("5", 0), ("6", 0)];
+    for (offset, _) in days_by_offset {
+        ok(&node, &["group", "reset", offset, "-t", "t", "--to", offset, "-y"], b"");
+    }
+    let ages = |command: &[&str]| {
+        let shown: Value = serde_json::from_slice(&ok(&node, command, b"")).unwrap();
+        let days_of = |(name, _)| {
+            let mut groups = shown["groups"].as_array().unwrap().iter();
+            let group = groups.find(|group| group["group"] == name).unwrap();
+            (name, group["lag_age_ms"].as_i64().map_or(-1, |ms| (ms + DAY_MS / 2) / DAY_MS))
+        };
+        days_by_offset.map(days_of)
+    };
+    // An age that takes too long to read is unknown.
+    let top = [
+        "top",
+        "--json",
+        "--interval=50ms",
+        "-Xrequest.timeout.ms=30000",
+        "-Xdefault.api.timeout.ms=30000",
+    ];
+    for command in [&["group", "describe", "-r", ".*", "--json"][..], &top] {
+        let found = until("the ages are known", TEST_TIMEOUT, || {
+            Some(ages(command)).filter(|ages| ages.iter().all(|(_, days)| *days >= 0))
+        });
+        assert_eq!(found, days_by_offset);
+    }
+
+    ok(&node, &["topic", "trim", "t", "-o", "3", "-y"], b"");
+    let console = Console::start(&node);
+    until("the table and the page show the age", TEST_TIMEOUT, || {
+        let table = String::from_utf8(ok(&node, &["group", "describe", "0"], b"")).unwrap();
+        let page = console.get("/groups/show?name=0");
+        (table.contains("\t2d0h\n") && page.matches("2d0h").count() == 2).then_some(())
+    });
 }

@@ -61,10 +61,8 @@ fn without_a_terminal_top_prints_one_snapshot() {
         tables[1].starts_with("TOPIC") && tables[1].contains("orders\t2\t2/2\t100\t0\t"),
         "{text}"
     );
-    assert_eq!(
-        tables[2], "GROUP\tSTATE\tMEMBERS\tLAG\tREAD/S\nbilling\tEmpty\t0\t70\t0\n",
-        "{text}"
-    );
+    let (without_age, _) = tables[2].rsplit_once('\t').unwrap();
+    assert_eq!(without_age, "GROUP\tSTATE\tMEMBERS\tLAG\tREAD/S\tAGE\nbilling\tEmpty\t0\t70\t0");
     // Only the requested topics are shown, and missing ones are reported.
     let none = klog(&node, &[TOP_ARGS, &["--json", "-t", "ord", "-i"]].concat(), b"");
     let shown: Value = serde_json::from_slice(&none.stdout).unwrap();

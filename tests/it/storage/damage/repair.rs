@@ -67,7 +67,7 @@ fn add_internal_topics(cluster: &LocalCluster, outputs: &mut Outputs) {
         cluster.sandbox.run(&format!("group reset g -t t --to {to} -y")).assert_success();
     }
     outputs.push(output_of(cluster, "consume x -e"));
-    outputs.push(output_of(cluster, "group describe g"));
+    outputs.push(output_of(cluster, "group export g"));
 }
 
 fn output_of(cluster: &LocalCluster, words: &'static str) -> (&'static str, String) {
