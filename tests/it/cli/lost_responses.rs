@@ -317,6 +317,8 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
     ok(&proxy.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");
     ok(&proxy.node, &["produce", "t"], lines(4..=6).as_bytes());
     let twice = "t-0 was copied up to offset 3, but the source no longer has all";
+    // A copy reads its progress topic before it verifies the group's coordinator.
+    let skip_progress = || proxy.before(ApiKey::TxnOffsetCommit, |_, _| ());
     // A consumer that knows the leader epoch of its position retries once without it.
     let cases = [
         ("consume t -o 3 -e", 1, 0, "t-0: the log ends or was truncated before offset 3"),
@@ -324,6 +326,9 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
     ];
     for (words, fetch_count, code, expected) in cases {
         proxy.wait_until_idle();
+        if words.contains("--txn") {
+            skip_progress();
+        }
         for _ in 0..fetch_count {
             proxy.modify_next(|requested: &mut FetchRequest| {
                 let partition = &mut requested.topics[0].partitions[0];
@@ -334,8 +339,8 @@ fn truncation_is_reported_and_fails_a_transactional_copy() {
         let ended = run_proxied(&proxy, words, b"");
         assert!(ended.0 == Some(code) && ended.1.contains(expected), "{words}: {ended:?}");
     }
-    // The wait for open transactions sends five requests before the copy sends its two.
-    rewrite_list_offsets(&proxy, 7, -2);
+    skip_progress();
+    rewrite_list_offsets(&proxy, 2, -2);
     let (code, message) = run_proxied(&proxy, "topic copy t c --txn id", b"");
     assert!(code == Some(1) && message.contains(twice), "{message}");
     ok(&proxy.node, &["topic", "copy", "t", "c", "--txn", "id"], b"");

@@ -144,7 +144,7 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
     }
 
     ctx.repeat_broker_flags_in_hints();
-    let password = password_from_env().filter(|_| !ctx.connection.ignores_environment);
+    let password = if ctx.connection.ignores_environment { None } else { password_from_env() };
     configure(ctx, Sources { command, profile, password, file }, chosen)
 }
 

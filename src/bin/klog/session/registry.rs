@@ -315,10 +315,10 @@ fn sources(
 
     let flag = flag_url.map(|url| (URL_PROPERTY.to_owned(), url.to_owned()));
     let variables = [(URL_PROPERTY, URL_VARIABLE), (USER_INFO_PROPERTY, USER_INFO_VARIABLE)];
+    let variables = if ctx.connection.ignores_environment { &[][..] } else { &variables[..] };
     let variables = variables
-        .into_iter()
-        .filter(|_| !ctx.connection.ignores_environment)
-        .filter_map(|(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
+        .iter()
+        .filter_map(|&(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
     let profiles = Profiles::read()?;
     let mut sources = vec![
         Source::new(SourceKind::CommandLine, "the command line", explicit.into_iter().chain(flag)),

@@ -113,7 +113,7 @@ impl<'a> CopyPlan<'a> {
         mut error: ToolError,
         cancellation: &mut CancellationToken,
     ) -> Result<(), ToolError> {
-        let Some(store) = copier.checkpoint_store.as_ref().filter(|_| self.params.follows) else {
+        let (Some(store), true) = (&copier.checkpoint_store, self.params.follows) else {
             return Err(error);
         };
         let id = store.id.clone();

@@ -197,7 +197,7 @@ fn copy_records<'a>(
 ) -> anyhow::Result<()> {
     let CopyParams { from, to, txn, follows, filter_hash, .. } = params;
     let start_time = Instant::now();
-    let expected = u64::try_from(total).ok().filter(|_| filter_hash.is_none() && !follows);
+    let expected = if filter_hash.is_none() && !follows { u64::try_from(total).ok() } else { None };
     let mut progress = out.progress("copied", expected, Unit::Records);
 
     let transform = transform.as_mut().map(|transform| transform as &mut dyn Transform);

@@ -42,8 +42,8 @@ impl Registries {
         ctx: &Context,
         target_ctx: Option<&Context>,
     ) -> anyhow::Result<Registries> {
-        let Some(target_ctx) = target_ctx.filter(|_| !args.keep_schema_ids && !args.no_records)
-        else {
+        let keeps_ids = args.keep_schema_ids || args.no_records;
+        let (Some(target_ctx), false) = (target_ctx, keeps_ids) else {
             return Ok(Registries { source: None, target: None, schema_ids: SchemaIds::Ignore });
         };
         let source = registry::find(ctx, args.filter.pipeline.registry.as_deref())?;
