@@ -230,10 +230,123 @@ fn directory_that_returns_is_not_read_again() {
 #[test]
 fn multiline_joins_the_lines_of_a_file() {
     let node = Node::start();
-    let mut shipper = shipper(&node, r"--follow app.log --multiline ^\d");
+    let mut shipper = shipper(&node, r"--follow *.log --multiline ^\d");
     shipper.append("app.log", " stray\n1 error\r\n at a\r\n\n at b\n2 ok\n3 error\n at c\n at");
     shipper.start();
-    expect(&shipper, " stray|1 error\n at a\n\n at b|2 ok|3 error\n at c|");
+    let start = " stray|1 error\n at a\n\n at b|2 ok|";
+    expect(&shipper, start);
+
+    // The other file's record ends after the idle time, which has then passed for both.
+    shipper.append("other.log", "4\n");
+    expect(&shipper, &format!("{start}4|"));
+    shipper.append("app.log", " d\n5 half");
+    expect(&shipper, &format!("{start}4|3 error\n at c\n at d|"));
+}
+
+#[test]
+fn last_line_without_a_newline_precedes_the_next_file() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, r"--follow app.log --multiline ^\d");
+    shipper.append("app.log", "1\n2\n a\n b");
+    shipper.start();
+    expect(&shipper, "1|");
+    shipper.rename("app.log", "app.log.1");
+    shipper.append("app.log", "3\n");
+    expect(&shipper, "1|2\n a\n b|3|");
+}
+
+#[test]
+fn rotation_to_a_matched_directory_repeats_nothing() {
+    for pattern in ["**/*.log*", "**/*.log"] {
+        let node = Node::start();
+        let mut shipper = shipper(&node, &format!("--follow {pattern}"));
+        fs::create_dir(shipper.path("old")).unwrap();
+        shipper.append("app.log", "1\n");
+        shipper.start();
+        expect(&shipper, "1|");
+        shipper.copy_truncate("app.log", "old/app.log.1");
+        shipper.append("app.log", "2\n");
+        expect(&shipper, "1|2|");
+
+        shipper.kill();
+        shipper.append("app.log", "3\n");
+        shipper.rename("old/app.log.1", "old/app.log.2");
+        shipper.compress("old/app.log.2");
+        shipper.rename("app.log", "old/app.log.1");
+        shipper.compress("old/app.log.1");
+        shipper.append("app.log", "4\n");
+        shipper.start();
+        expect(&shipper, "1|2|3|4|");
+        assert_no_loss(&shipper);
+    }
+}
+
+#[test]
+fn rotated_file_without_its_log_is_recognised_after_compression() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, "--follow app.log*");
+    shipper.append("app.log.1", "1\n");
+    shipper.start();
+    expect(&shipper, "1|");
+    shipper.kill();
+    shipper.rename("app.log.1", "app.log.2");
+    shipper.compress("app.log.2");
+    shipper.append("app.log", "2\n");
+    shipper.start();
+    expect(&shipper, "1|2|");
+    assert_no_loss(&shipper);
+}
+
+#[test]
+fn truncated_file_that_repeats_its_header_follows_its_copy() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, "--follow app.log");
+    shipper.append("app.log", "header\n");
+    shipper.start();
+    expect(&shipper, "header|");
+    shipper.kill();
+    shipper.append("app.log", "1\n");
+    shipper.copy_truncate("app.log", "app.log.1");
+    shipper.append("app.log", "header\n2\n");
+    shipper.start();
+    expect(&shipper, "header|1|header|2|");
+    assert_no_loss(&shipper);
+}
+
+#[test]
+fn small_file_that_a_longer_copy_replaces_is_continued() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, "--follow app.log");
+    shipper.append("app.log", "1\n");
+    shipper.append(".next", "1\n2\n");
+    shipper.start();
+    expect(&shipper, "1|");
+    shipper.rename(".next", "app.log");
+    expect(&shipper, "1|2|");
+
+    // As `rsync -a` does.
+    shipper.kill();
+    let modified = shipper.path("app.log").metadata().unwrap().modified().unwrap();
+    shipper.append(".next", "1\n2\n3\n");
+    File::open(shipper.path(".next")).unwrap().set_modified(modified).unwrap();
+    shipper.rename(".next", "app.log");
+    shipper.start();
+    expect(&shipper, "1|2|3|");
+    assert_no_loss(&shipper);
+}
+
+#[test]
+fn preallocated_file_is_read_once() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, "--follow app.log");
+    let writer = File::create(shipper.path("app.log")).unwrap();
+    writer.set_len(1 << 16).unwrap();
+    writer.write_all_at(b"1\n", 0).unwrap();
+    shipper.start();
+    expect(&shipper, "1|");
+    writer.write_all_at(b"2\n", 2).unwrap();
+    expect(&shipper, "1|2|");
+    assert_no_loss(&shipper);
 }
 
 #[test]

@@ -366,6 +366,13 @@ impl Catalog {
             }
         }
 
+        for generation in self.generations.values_mut() {
+            if added.iter_mut().any(|rotated| generation.is_continued_in(rotated)) {
+                generation.is_truncated = true;
+                return None;
+            }
+        }
+
         // If the times are equal, a higher counter is older.
         added.sort_by_cached_key(|generation| {
             let position = &generation.position;

@@ -109,6 +109,15 @@ impl Content {
         self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
+    /// Returns when the file was deleted, unless it was written since.
+    pub fn deleted_ns(&self) -> Option<i64> {
+        let metadata = self.file.metadata().ok()?;
+        let changed_ns = metadata.ctime().checked_mul(1_000_000_000)?;
+        let changed_ns = changed_ns.checked_add(metadata.ctime_nsec())?;
+        let is_last_change = changed_ns > Stamp::of(&metadata).modified_ns;
+        (metadata.nlink() == 0 && is_last_change).then_some(changed_ns)
+    }
+
     /// Returns the length of the content. Fails for compressed data that is incomplete.
     pub fn size(&mut self) -> io::Result<u64> {
         let Some(codec) = self.codec else { return Ok(self.stamp()?.bytes) };

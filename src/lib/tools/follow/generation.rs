@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use super::content::{Content, WINDOW_BYTES};
 use super::listing::{Listed, LogName};
+use super::names::{suffix_origins, without_compression};
 use super::position::{Fingerprint, Position, State};
 
 const SECOND_NS: i64 = 1_000_000_000;
@@ -142,17 +143,45 @@ impl Generation {
             // The file was replaced by a copy of itself, or its device has another number.
             let is_same_inode = id.born_ns.is_none() && file.id.inode == id.inode;
             let has_same_stamp = file.stamp == *stamp && file.id.inode != id.inode;
-            return !self.is_truncated && (is_long || is_same_inode || has_same_stamp);
+            let is_copy = has_same_stamp || self.is_replaced_by_copy(file);
+            return !self.is_truncated && (is_long || is_same_inode || is_copy);
         }
         if self.is_gone() {
             return false;
         }
-        if file.originals.contains(origin) || file.originals.contains(path) {
+        // A file that was first seen as `app.log.1` can become `app.log.2.gz`.
+        let is_archive = without_compression(&file.text) != file.text
+            && suffix_origins(origin).iter().any(|log| file.originals.contains(log));
+        if is_archive || file.originals.contains(origin) || file.originals.contains(path) {
             return is_long || self.lag_ns(file) <= COPY_LAG_MAX_NS;
         }
         let born_ns = file.id.born_ns.unwrap_or(file.stamp.modified_ns);
         let is_made_later = born_ns >= stamp.modified_ns.saturating_sub(SECOND_NS);
         self.is_truncated && is_made_later && file.path.parent() == self.path.parent()
+    }
+
+    /// Returns whether the times of the file that has taken the name rule out a new log. It has
+    /// kept the modification time of an original, or was prepared while the old file existed.
+    fn is_replaced_by_copy(&self, file: &Listed) -> bool {
+        let Some(born_ns) = file.id.born_ns else { return false };
+        let deleted_ns = self.content.as_ref().and_then(Content::deleted_ns);
+        file.stamp.modified_ns < born_ns || deleted_ns.is_some_and(|at_ns| born_ns < at_ns)
+    }
+
+    /// Returns whether `rotated`, which differs from this generation's file, has all that was seen
+    /// of it. The file was then copied and truncated, and has started with the same lines again.
+    pub fn is_continued_in(&self, rotated: &mut Generation) -> bool {
+        let Position { origin, stamp, fingerprint, .. } = &self.position;
+        let is_successor = self.is_followed()
+            && !self.is_rotated()
+            && rotated.is_followed()
+            && rotated.is_rotated()
+            && rotated.position.origin == *origin
+            && rotated.position.stamp.modified_ns >= stamp.modified_ns;
+        let Some(content) = rotated.content.as_mut().filter(|_| is_successor) else { return false };
+        let holds = fingerprint.matches(content).unwrap_or(false);
+        content.stop_decoding();
+        holds
     }
 
     /// Returns how long before this generation's last known write the file was last written.
@@ -182,8 +211,10 @@ impl Generation {
                 // One line is weak evidence, so the name must be similar too.
                 let origin = Path::new(&self.position.origin);
                 let stem = origin.with_extension("");
-                let is_similar = candidate.file.text.starts_with(&*stem.to_string_lossy())
+                let has_stem = candidate.file.text.starts_with(&*stem.to_string_lossy())
                     && candidate.file.text != self.position.origin;
+                let is_similar =
+                    has_stem || candidate.file.originals.contains(&self.position.origin);
                 // A later generation with the same first lines is newer than the last write.
                 let is_timely = (-SECOND_NS..=COPY_LAG_MAX_NS).contains(&lag_ns);
                 Ok(is_similar && is_timely && fingerprint.matches_start(&mut candidate.content)?)

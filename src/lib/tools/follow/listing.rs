@@ -109,6 +109,17 @@ pub(super) struct Known {
     pub origins: BTreeSet<String>,
 }
 
+impl Known {
+    fn origins_by_name(&self) -> BTreeMap<&str, Vec<&str>> {
+        let mut by_name: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for origin in &self.origins {
+            let name = origin.rsplit('/').next().unwrap_or_default();
+            by_name.entry(name).or_default().push(origin);
+        }
+        by_name
+    }
+}
+
 /// The patterns, and what they expanded to in the latest listing.
 pub(super) struct Scope {
     patterns: Vec<FilePattern>,
@@ -192,6 +203,7 @@ impl Scope {
         }
 
         let exists = |origin: &Path| known.origins.contains(&lossy(origin)) || origin.exists();
+        let origins_by_name = known.origins_by_name();
         let mut listing = Listing::new();
         for (directory, found) in &names {
             for (name, _) in found.iter().filter(|(_, kind)| kind.is_file()) {
@@ -208,14 +220,13 @@ impl Scope {
                     }
                     Err(_) => continue,
                 };
-                let originals = originals(&name.to_string_lossy());
                 let file = Listed {
                     text: lossy(&path),
                     id: FileId::of(&metadata),
                     stamp: Stamp::of(&metadata),
                     is_matched: self.matched_name(&path).is_some(),
                     log,
-                    originals: originals.iter().map(|name| lossy(&directory.join(name))).collect(),
+                    originals: original_paths(directory, &name.to_string_lossy(), &origins_by_name),
                     is_relevant,
                     path,
                 };
@@ -328,6 +339,26 @@ impl Scope {
         });
         rotated_from.or(own)
     }
+}
+
+/// Returns the paths that a file may be a copy of. If its directory has no such file, it may have
+/// been rotated from another directory.
+fn original_paths(
+    directory: &Path,
+    name: &str,
+    origins_by_name: &BTreeMap<&str, Vec<&str>>,
+) -> Vec<String> {
+    let mut paths = Vec::new();
+    for original in originals(name) {
+        let sibling = directory.join(&original);
+        paths.push(lossy(&sibling));
+        if let Some(origins) = origins_by_name.get(original.as_str())
+            && !sibling.exists()
+        {
+            paths.extend(origins.iter().map(|origin| (*origin).to_owned()));
+        }
+    }
+    paths
 }
 
 fn directories_of(pattern: &Path) -> Vec<PathBuf> {

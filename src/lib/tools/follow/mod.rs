@@ -208,6 +208,11 @@ impl Follower {
         }
 
         while let Some((number, stamp)) = self.pass.front().copied() {
+            if let Some(at) = self.held_until(number) {
+                self.timers.insert(number, at);
+                self.pass.pop_front();
+                continue;
+            }
             let step = self.step(number, stamp);
             let generation = &self.catalog.generations[&number];
             let step = step.map_err(|error| {
@@ -332,6 +337,24 @@ impl Follower {
         }
     }
 
+    /// Returns until when a new generation waits for the unfinished last line of an older one. It
+    /// does not wait for a file that is still being written.
+    fn held_until(&self, number: u64) -> Option<Instant> {
+        let position = &self.catalog.generations.get(&number)?.position;
+        if position.fingerprint.offset > 0 {
+            return None;
+        }
+        let precedes = |older: &Generation| {
+            older.position.name == position.name
+                && older.unread_bytes() > 0
+                && older.position.stamp.modified_ns <= position.stamp.modified_ns
+        };
+        let mut timers = self.timers.range(..number);
+        let found =
+            timers.find(|(older, _)| self.catalog.generations.get(*older).is_some_and(precedes));
+        found.map(|(_, at)| *at)
+    }
+
     /// Fills the buffer from a generation's offset until it holds a record.
     fn step(&mut self, number: u64, stamp: Stamp) -> io::Result<Step> {
         let mut len = CHUNK_BYTES;
@@ -427,7 +450,7 @@ impl Follower {
         if all_at.is_some_and(|at| at <= now) {
             (Flush::All, None)
         } else if is_superseded || lines_at <= now {
-            (Flush::Lines, all_at)
+            (self.splitter.flush_when_idle(unread), all_at)
         } else {
             (Flush::Nothing, Some(lines_at))
         }

@@ -70,7 +70,11 @@ pub(super) struct Fingerprint {
 impl Fingerprint {
     /// Extends the head, given bytes from the start of the content.
     pub fn see(&mut self, start: &[u8]) {
-        let head = &start[..start.len().min(WINDOW_BYTES)];
+        let mut head = &start[..start.len().min(WINDOW_BYTES)];
+        // A program that allocates its file in advance overwrites the zeros after its last line.
+        if let Some(last) = head.iter().rposition(|byte| *byte != 0) {
+            head = &head[..=last];
+        }
         if head.len() > self.head_bytes {
             self.head_bytes = head.len();
             self.head_crc = crc32c(head);

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use memchr::{memchr, memmem};
+use memchr::{memchr, memmem, memrchr};
 use regex::bytes::Regex;
 
 use crate::types::text::bom_len;
@@ -46,6 +46,16 @@ impl LineSplitter {
             len += next_len;
         }
         (flush != Flush::Nothing || input.len() > MULTILINE_BYTES_MAX).then_some(len)
+    }
+
+    /// Returns what to do when `input` has stopped growing. A record waits for half a line that may
+    /// belong to it, because a buffered writer pauses anywhere.
+    pub fn flush_when_idle(&self, input: &[u8]) -> Flush {
+        let Some(at) = memrchr(b'\n', input) else { return Flush::Nothing };
+        let rest = &input[at + 1..];
+        let may_continue = !rest.is_empty()
+            && self.first_line.as_ref().is_some_and(|first_line| !first_line.is_match(rest));
+        if may_continue { Flush::Nothing } else { Flush::Lines }
     }
 
     /// Returns a record without its byte order mark, its last newline and the CR of each CRLF.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use klog::client::Header;
 use klog::internal::records::input::{InputError, ParseStep, RecordParser};
 use klog::internal::tools::follow::{Flush, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE};
-use memchr::{memchr, memchr_iter};
+use memchr::memchr_iter;
 
 use super::origins::LineRun;
 use super::sink::Sink;
@@ -143,7 +143,8 @@ impl<'a> TextFeeder<'a> {
                 let reason = format!("line {} is longer than {} MiB", self.line, held_len >> 20);
                 return Ok(Err(io::Error::other(reason)));
             }
-            let idle_ms = memchr(b'\n', source.bytes()).map(|_| millis_until(idle_at));
+            let can_flush = self.splitter.flush_when_idle(source.bytes()) == Flush::Lines;
+            let idle_ms = can_flush.then(|| millis_until(idle_at));
             let wait_ms = idle_ms.into_iter().chain(sink.check_after_ms()).min();
             let filled = source.fill(LINE_BYTES_MAX, wait_ms, || sink.send_now());
             sink.check()?;
@@ -154,7 +155,8 @@ impl<'a> TextFeeder<'a> {
             let flush = match filled {
                 Ok(FillResult::End) => Flush::All,
                 Ok(FillResult::More) if Instant::now() < idle_at => Flush::Nothing,
-                Ok(FillResult::More | FillResult::Interrupted) | Err(_) => Flush::Lines,
+                Ok(FillResult::More) => self.splitter.flush_when_idle(source.bytes()),
+                Ok(FillResult::Interrupted) | Err(_) => Flush::Lines,
             };
             let fed_len = self.feed(sink, source.bytes(), flush, &[], None)?;
             source.consume(fed_len);

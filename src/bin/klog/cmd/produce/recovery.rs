@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use klog::client::{ClientError, DeliveryReport, ErrorCode, NewRecord};
-use klog::internal::tools::copy::progress::is_fenced;
+use klog::internal::tools::copy::progress::is_recoverable;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 
 use crate::error::Failure;
@@ -48,23 +48,7 @@ impl Recovery {
     }
 
     fn of_client(error: &ClientError) -> Recovery {
-        // The cluster has given up on the transaction or has forgotten an idle producer.
-        let is_outdated = matches!(
-            error.code(),
-            Some(
-                ErrorCode::InvalidTxnState
-                    | ErrorCode::TransactionAbortable
-                    | ErrorCode::InvalidProducerIdMapping
-                    | ErrorCode::UnknownProducerId
-                    | ErrorCode::OutOfOrderSequenceNumber
-            )
-        );
-        let is_undecided = matches!(error, ClientError::Undecided { .. });
-        if error.is_retriable() || is_fenced(error) || is_outdated || is_undecided {
-            Recovery::Retry(error.to_string())
-        } else {
-            Recovery::Stop
-        }
+        if is_recoverable(error) { Recovery::Retry(error.to_string()) } else { Recovery::Stop }
     }
 }
 
