@@ -303,6 +303,7 @@ fn browse_and_the_console_never_take_a_bad_record_for_a_mismatch() {
     let fixture = Fixture::start();
     fixture.put("t", None, Some(&avro(1, &[5, 7], "Ada")));
     fixture.put("t", None, Some(b"\xff"));
+    ok_words(&fixture.node, "topic create back", "");
     let console = fixture.console();
     let get = |page: &str, field: &str, text: &str| {
         let query = encode_query(&[("in", field), ("q", text)]);
@@ -317,7 +318,7 @@ fn browse_and_the_console_never_take_a_bad_record_for_a_mismatch() {
         ("export?format=jsonl", "jq", "del(.value.name)", cause),
         ("export?format=jsonl&to=1", "jq", "del(.value.name)", r#"{"debit":5,"credit":7}"#),
         ("scan?", "where", ".value.debit = 6", "edits the record"),
-        ("redrive?preview=on&target=t", "jq", ".value.name = \"x\"", "edits the record"),
+        ("redrive?preview=on&target=back", "jq", ".value.name = \"x\"", "edits the record"),
     ] {
         let body = get(page, field, code);
         assert!(body.contains(expected) && !body.contains("Ada\""), "{page} {code}: {body}");
