@@ -89,7 +89,8 @@ class Lane:
 
     def recipes(self):
         query, to_parquet = re.findall(r"```sql\n(.*?)```", RECIPES.read_text(), re.DOTALL)
-        Path("orders.jsonl").write_text(self.klog("consume", "orders", "-e", "-J"), encoding="utf-8")
+        [export] = re.findall(r"^klog (.*) > orders.jsonl$", RECIPES.read_text(), re.MULTILINE)
+        Path("orders.jsonl").write_text(self.klog(*export.split()), encoding="utf-8")
         wanted = self.db.execute("SELECT shop, count(*), sum(total) FROM input GROUP BY ALL ORDER BY shop").fetchall()
         expect(self.db.execute(query).fetchall(), wanted)
         self.db.execute(to_parquet)
