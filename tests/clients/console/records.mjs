@@ -140,7 +140,7 @@ export async function recordChecks({ origin, prefix }) {
     await page.getByText("No matching records").waitFor();
     await records(many, { from: "soon" });
     await shows("#scan-error", /invalid position 'soon'/);
-    for (const params of [{ q: "(" }, { in: "header", q: "trace:(" }, { in: "jq", q: "@csv" }]) {
+    for (const params of [{ q: "(" }, { in: "header", q: "trace:(" }, { in: "jq", q: "no_such_function" }]) {
       await records(many, params);
       await shows("#scan-error", /^invalid (regular|jq) expression(?!.*--)/);
     }
