@@ -170,7 +170,7 @@ impl Total {
 
     /// Returns `None` if a reading is missing, because the sum would be too low.
     fn value(&self) -> Option<f64> {
-        self.sum.filter(|_| !self.is_incomplete)
+        if self.is_incomplete { None } else { self.sum }
     }
 }
 
@@ -198,7 +198,7 @@ impl Series {
     /// Returns the value of the last sample, unless the next one is overdue.
     pub fn latest(&self, period: Duration) -> Option<f64> {
         let (at, value) = self.0.back()?;
-        value.filter(|_| at.elapsed() < 2 * period + SAMPLE_TIME_MAX)
+        if at.elapsed() < 2 * period + SAMPLE_TIME_MAX { *value } else { None }
     }
 
     /// Returns `(seconds ago, value)` pairs, oldest first.

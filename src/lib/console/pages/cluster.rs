@@ -45,7 +45,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let cluster = &topology.cluster;
     let period = console.history.period();
     let throughput = |series: &Series, label: fn(f64) -> String| -> Result<Value> {
-        let latest = series.latest(period).filter(|_| !topology.brokers.has_unreachable());
+        let latest = if topology.brokers.has_unreachable() { None } else { series.latest(period) };
         Ok(json!({ "latest": latest, "svg": chart::area(&series.points(), CHART_WIDTH, label)? }))
     };
     let records = throughput(&console.history.samples().records, render::compact)?;

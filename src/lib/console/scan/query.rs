@@ -147,7 +147,7 @@ impl RecordQuery {
             parse_bounds(request.text("from").trim(), request.text("to").trim(), now_ms)?;
         // A start time without an end is only a position, after which older records can follow.
         let is_open = range.to == Some(OffsetExpr::End);
-        let to = range.to.filter(|_| !(is_open && request.has("tail")));
+        let to = if is_open && request.has("tail") { None } else { range.to };
         if is_open && to.is_some() && matches!(range.from, Some(OffsetExpr::Time(_))) {
             range_argument += ":end";
         }
