@@ -150,7 +150,12 @@ impl From<ScanError> for PageError {
             ScanError::Record(error) => error,
         };
         let hint = match error.kind {
-            PipelineErrorKind::Expression(_) => "to skip such records, use try (EXPR)",
+            PipelineErrorKind::Expression { is_catchable: true, .. } => {
+                "to skip such records, use try (EXPR)"
+            }
+            PipelineErrorKind::Expression { .. } => {
+                "change the expression, because try does not catch this error"
+            }
             PipelineErrorKind::Unreadable(_) => "select a format that decodes it",
             PipelineErrorKind::Edits => "use a condition, such as .value.id == 7",
             PipelineErrorKind::Registry(_)

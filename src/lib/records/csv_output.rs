@@ -32,10 +32,12 @@ pub struct CsvWriter {
     cells: CsvCells,
     rendering: Rendering,
     columns: Columns,
+    /// Whether the rows are objects, which the first one decides.
+    has_objects: Option<bool>,
     /// Whether an object was written, so that no column can be added.
     are_columns_fixed: bool,
     holds_rows: bool,
-    /// The rows from the first object on, until the columns are fixed.
+    /// The rows of objects, until the columns are fixed.
     held_text: Vec<u8>,
     held_rows: Vec<HeldRow>,
     is_full: bool,
@@ -52,8 +54,8 @@ struct Columns {
 struct HeldRow {
     /// The end of the row in `held_text`.
     end: usize,
-    /// For an object, the number of columns that were known. Its row lacks the later ones.
-    columns_count: Option<usize>,
+    /// The number of columns that were known. The row lacks the later ones.
+    columns_count: usize,
 }
 
 type Cell<'a> = Option<Cow<'a, [u8]>>;
@@ -66,6 +68,7 @@ impl CsvWriter {
             cells,
             rendering: if rendering == Rendering::Raw { rendering } else { Rendering::Escaped },
             columns: Columns::default(),
+            has_objects: None,
             are_columns_fixed: false,
             holds_rows: false,
             held_text: Vec::new(),
@@ -102,10 +105,8 @@ impl CsvWriter {
             let start = out.len();
             out.extend_from_slice(&text[text_start..row.end]);
             text_start = row.end;
-            if let Some(count) = row.columns_count {
-                let missing = self.columns.names.len().saturating_sub(count.max(1));
-                out.resize(out.len() + missing, b',');
-            }
+            let missing = self.columns.names.len().saturating_sub(row.columns_count.max(1));
+            out.resize(out.len() + missing, b',');
             self.end_row(out, start);
         }
     }
@@ -147,7 +148,8 @@ impl CsvWriter {
     /// Appends compact JSON as a row: an object by field name, an array by position, and any other
     /// value as one cell.
     ///
-    /// Fails if an object has a new field after the columns are fixed.
+    /// Fails if an object has a new field after the columns are fixed, or if only some rows are
+    /// objects.
     pub fn write_json(&mut self, out: &mut Vec<u8>, value: &[u8]) -> Result<(), String> {
         if !json::is_valid(value) {
             return Err(format!("{} is not valid JSON", excerpt(value)));
@@ -160,7 +162,12 @@ impl CsvWriter {
             _ => vec![cell_of(value)],
         };
         let is_object = value.starts_with(b"{");
-        if self.are_columns_fixed || !is_object && self.held_rows.is_empty() {
+        if *self.has_objects.get_or_insert(is_object) != is_object {
+            return Err("only some results are objects, so the others have no columns; end the \
+                        expression with '| objects' to leave those out"
+                .to_owned());
+        }
+        if self.are_columns_fixed || !is_object {
             self.write_row(out, cells);
             return Ok(());
         }
@@ -168,7 +175,7 @@ impl CsvWriter {
         let columns_count = self.columns.names.len();
         self.cells.write_all(&mut self.held_text, cells);
         let end = self.held_text.len();
-        self.held_rows.push(HeldRow { end, columns_count: is_object.then_some(columns_count) });
+        self.held_rows.push(HeldRow { end, columns_count });
         // A row may still get a comma for each column.
         let row_bytes = size_of::<HeldRow>() + columns_count;
         self.is_full = end + self.held_rows.len() * row_bytes >= HELD_BYTES_MAX;

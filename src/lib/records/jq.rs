@@ -15,6 +15,7 @@ mod eval;
 mod expr;
 mod input;
 mod messages;
+mod misplaced;
 mod number;
 mod operators;
 mod outline;
@@ -107,6 +108,8 @@ pub enum JqErrorKind {
     Unreadable(&'static str),
     /// An expression that must only select has an edited or projected record as its result.
     Reshaped,
+    /// An error that jq does not have, and that `try` therefore does not catch.
+    Fatal,
     /// Any other error.
     Failed,
 }
@@ -121,6 +124,7 @@ impl JqFilter {
         let example = "example: select(.value.total > 10) | {key, total: .value.total}";
         let term = syntax::parse(code).map_err(|reason| invalid(reason).hint(example))?;
         let program = compile::compile(&term).map_err(invalid)?;
+        misplaced::check(&program.main).map_err(invalid)?;
         let outline = Outline::of_expression(&term);
         let guard = Guard {
             is_record: true,
@@ -297,6 +301,7 @@ impl JqError {
     fn of(exception: &Exception<'_>, quoting: Quoting<'_>) -> JqError {
         let kind = match exception {
             Exception::Unreadable(member) => JqErrorKind::Unreadable(member),
+            Exception::Fatal(_) => JqErrorKind::Fatal,
             _ => JqErrorKind::Failed,
         };
         JqError { kind, message: exception.describe(quoting) }

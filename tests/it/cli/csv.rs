@@ -1,7 +1,7 @@
 //! The columns of a CSV export. `scripts/cli/output.txt` covers the cells.
 
 use crate::support::Node;
-use crate::support::cli::{klog, ok_words};
+use crate::support::cli::{klog, ok_words, run_words};
 use crate::support::console::Console;
 
 #[test]
@@ -27,4 +27,16 @@ fn a_field_that_comes_after_the_header_stops_a_group_before_its_record() {
     assert!(stderr.contains("field 'b' is not among the columns"), "{stderr}");
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"a\n1\n"[..]));
     assert_eq!(ok_words(&node, words, ""), "b\n2\n");
+}
+
+#[test]
+fn objects_and_other_results_do_not_share_a_table() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "{\"a\":1,\"b\":2}\ntext\n{\"a\":3}\n");
+    for start in 0..2 {
+        let words = format!("consume t -e -o {start} --output csv --jq .value");
+        run_words(&node, &words, "").assert_failure(1, &["only some results are objects"]);
+    }
+    let table = ok_words(&node, "consume t -e --output csv --jq .value|objects", "");
+    assert_eq!(table, "a,b\n1,2\n3,\n");
 }

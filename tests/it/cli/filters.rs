@@ -121,3 +121,44 @@ fn json_that_nests_too_deeply_is_a_bad_record() {
     run_words(&node, command, "").assert_failure(1, &["offset 0", "nested deeper"]);
     assert_eq!(ok_words(&node, &format!("{command} --on-error skip"), ""), "text\n");
 }
+
+#[test]
+fn a_field_without_value_before_it_is_a_usage_error() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "{\"email\":\"a@b\",\"n\":1}\n");
+    for command in [
+        "topic copy t masked --map del(.email)",
+        "topic copy t masked --map select(.value.n)|.value.n=2|del(.key,.email)",
+        "consume t -e --jq del(.email)",
+        "consume t -e --where .email!=null",
+    ] {
+        run_words(&node, command, "").assert_failure(2, &["no member 'email'"]);
+    }
+    for code in [".value|del(.email)", "del(..|objects|.email)|.value", ".x=1|del(.x)|.value|{n}"] {
+        assert_eq!(ok_words(&node, &format!("consume t -e --jq {code}"), ""), "{\"n\":1}\n");
+    }
+}
+
+#[test]
+fn what_jq_computes_differently_is_an_error_whose_hint_omits_try() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "éa\n");
+    for (code, cause) in [
+        (".value>1", "tonumber"),
+        ("[foreach(.value)as$x(0,1;$x)]", "one initial value"),
+        ("[reduce(.value)as$x(0,1;$x)]", "one initial value"),
+        (r#".value|gsub("";"-")"#, "multi-byte"),
+        (r#".value|[scan("b*")]"#, "multi-byte"),
+    ] {
+        let output = run_words(&node, &format!("consume t -e --jq try({code})"), "")
+            .assert_failure(1, &[cause, "--on-error skip"]);
+        assert!(!output.stderr.contains("try"), "{output:?}");
+    }
+    for (code, expected) in [
+        (r#".value|gsub("\\s*";"")|gsub("^";"-")"#, "-éa\n"),
+        ("[3,1]|[path(index(1))?,path(indices(1))]", "[[[1],0],[[1]]]\n"),
+        ("[3,1,1]|[index(1),rindex(1),rindex(2),try(del(indices(1)))]", "[1,2,null]\n"),
+    ] {
+        assert_eq!(ok_words(&node, &format!("consume t -e --jq {code}"), ""), expected, "{code}");
+    }
+}

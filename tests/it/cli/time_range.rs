@@ -134,3 +134,22 @@ fn the_console_selects_the_same_records() {
         assert_eq!(shown, [1, 2, 3], "{path}: {body}");
     }
 }
+
+#[test]
+fn a_group_whose_range_was_empty_gets_the_late_records_in_its_next_run() {
+    let node = node_with([9, 2], &[]);
+    for (group, first) in [("a", range(0, 5)), ("b", format!(":@{}", ms(5)))] {
+        check_keys(&node, &["-g", group, "-o", &first], "");
+        check_keys(&node, &["-g", group, "-o", &range(5, 10)], "h9 h2 ");
+    }
+}
+
+#[test]
+fn the_console_reports_progress_while_it_looks_for_late_records() {
+    let node = node_with([1, 7, 8, 9], &[]);
+    let console = Console::start(&node);
+    let body = console.get(&format!("/topics/t/scan?to=@{}", ms(5)));
+    let first = body.lines().find(|line| line.contains("\"scanned\"")).unwrap();
+    assert!(first.contains("\"scanned\":0") && first.contains("\"total\":4"), "{body}");
+    assert!(body.contains(&format!(":{}}}", ms(1))), "{body}");
+}

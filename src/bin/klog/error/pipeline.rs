@@ -36,10 +36,13 @@ impl From<PipelineError> for Failure {
                      skip"
                 ),
             ),
-            PipelineErrorKind::Expression(flag) => (
+            PipelineErrorKind::Expression { name, is_catchable: true } => (
                 "jq_failed",
-                format!("to skip such records, use --on-error skip or {flag} 'try (EXPR)'"),
+                format!("to skip such records, use --on-error skip or {name} 'try (EXPR)'"),
             ),
+            PipelineErrorKind::Expression { .. } => {
+                ("jq_failed", "to skip such records, use --on-error skip".to_owned())
+            }
             PipelineErrorKind::Edits => (
                 "jq_edits_record",
                 "use a condition, such as .value.id == 7; to edit records, use 'klog topic copy \

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::dead_letter::ErrorPreview;
 use super::topics;
-use crate::console::error::{PageError, Result};
+use crate::console::error::{PageError, Result, Warnings};
 use crate::console::render;
 use crate::console::request::{PageRequest, encode};
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
@@ -26,6 +26,7 @@ use crate::tools::offsets::Watermarks;
 use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::scan::{ScanError, Scanner};
+use crate::tools::read::time_range;
 use crate::types::{CollectMap as _, Offset, RecordCount};
 
 const PAGE_LEN: usize = 50;
@@ -330,11 +331,15 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
     let file_name = format!("{}.{}", query.topic, request.text("format"));
     let mut write = move |output: &Output| {
         let mut scanner = scan::start(&console, &query, output, Purpose::Export)?;
-        let Resolved { ranges, unavailable, .. } =
+        let Resolved { logs, unavailable, .. } =
             output.wait(Box::pin(query.resolve(&scanner.client, &Cursor::new())))??;
         if let Some(error) = unavailable {
             return Err(error.into());
         }
+        // Batch headers rule out most records after a time range, without decompressing them.
+        let warnings = Warnings::default();
+        let resolve = time_range::resolve(&scanner.client, query.range(), &logs, &warnings);
+        let ranges = output.wait(Box::pin(resolve))??;
         // Without a byte order mark, Excel does not read CSV as UTF-8.
         let mut chunk =
             if cells == Some(CsvCells::Spreadsheet) { "\u{feff}".into() } else { Vec::new() };

@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 
 use super::formats::Formats;
 use crate::client::{Client, ClientError};
-use crate::console::error::{PageError, Result, Warnings};
+use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::topology::{check_id, id_text};
 use crate::records::command_line::CommandLine;
@@ -19,7 +19,7 @@ use crate::tools::read::backward_search::Order;
 use crate::tools::read::pipeline::OnError;
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::scan::Search;
-use crate::tools::read::time_range::{self, TimeFilter};
+use crate::tools::read::time_range::TimeFilter;
 use crate::types::{Offset, TopicName};
 
 /// The parameters that select records, without the cursor.
@@ -41,9 +41,6 @@ pub struct RecordQuery {
     times: TimeFilter,
     /// The argument of `klog consume -o`, which is empty for the whole log.
     range_argument: String,
-    /// Whether to search for the end of a time range. A `before` cursor holds the result, and a
-    /// live tail would repeat the search.
-    searches_end: bool,
 }
 
 /// An offset for each partition index.
@@ -163,7 +160,6 @@ impl RecordQuery {
             from: range.from.unwrap_or(OffsetExpr::Start),
             to: range.to.unwrap_or(OffsetExpr::End),
             range_argument,
-            searches_end: !request.has("before") && !request.has("tail"),
         })
     }
 
@@ -194,11 +190,7 @@ impl RecordQuery {
 
         let starts = offsets::resolve(&admin, self.from, &watermarks).await?;
         let ends: Vec<_> = match self.to {
-            OffsetExpr::Time(ms) if self.searches_end => {
-                let found =
-                    time_range::find_ends(client, ms, &watermarks, &Warnings::default()).await?;
-                found.into_iter().map(|(tp, range)| (tp, range.end)).collect()
-            }
+            // A late record can be anywhere. A page looks for it with progress, and can continue.
             OffsetExpr::Time(_) => watermarks.end_offsets().collect(),
             to => offsets::resolve(&admin, to, &watermarks).await?,
         };

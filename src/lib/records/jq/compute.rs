@@ -67,7 +67,13 @@ impl<'a> Evaluator<'a> {
                 self.update(target, change, env, input).and_then(emit)
             }
             Computation::Fold { binder, init, update, extract } => {
+                let mut has_run = false;
                 self.with(init, env, input, &mut |input, state| {
+                    // jq runs the later ones on null instead of the input.
+                    if std::mem::replace(&mut has_run, true) {
+                        let template = "reduce and foreach take only one initial value";
+                        return Err(Exception::fatal(template, &[]));
+                    }
                     self.fold(binder, (update, extract.as_deref()), env, &input, state, emit)
                 })
             }

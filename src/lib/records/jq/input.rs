@@ -10,6 +10,22 @@ use super::value::{Guard, LazyObject, Object, Value};
 use crate::records::jsonl::{self, Embed};
 use crate::records::record::{HeaderView, RecordView};
 
+/// The members that a record can have.
+pub(super) const MEMBERS: &[&str] = &[
+    "topic",
+    "partition",
+    "offset",
+    "timestamp",
+    "timestamp_type",
+    "leader_epoch",
+    "control",
+    "key",
+    "key_b64",
+    "value",
+    "value_b64",
+    "headers",
+];
+
 /// A record for several expressions, which parse its key and value at most once between them.
 pub struct JqInput<'a> {
     record: RecordView<'a>,
@@ -44,20 +60,7 @@ impl<'a> JqInput<'a> {
 
 impl LazyObject for JqInput<'_> {
     fn names(&self) -> &'static [&'static str] {
-        &[
-            "topic",
-            "partition",
-            "offset",
-            "timestamp",
-            "timestamp_type",
-            "leader_epoch",
-            "control",
-            "key",
-            "key_b64",
-            "value",
-            "value_b64",
-            "headers",
-        ]
+        MEMBERS
     }
 
     fn member(&self, name: &str) -> Option<Value<'_>> {

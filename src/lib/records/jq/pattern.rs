@@ -130,6 +130,9 @@ impl Pattern {
             let gap = Value::String(text.slice(start..found.range.start));
             start = found.range.end;
             for (index, replacement) in replace(found.named_groups())?.iter().enumerate() {
+                if found.is_repeated && replacement.as_str() != Some("") {
+                    return Err(splits_character());
+                }
                 let piece = calculate(gap.clone(), Math::Add, replacement)?;
                 let result = results.replace(index, Value::Null);
                 results.replace(index, calculate(result, Math::Add, &piece)?);
@@ -164,7 +167,15 @@ impl Pattern {
             } else {
                 range.end
             };
-            each(Found { regex, text, captures, range })?;
+            let inside = if is_global && range.is_empty() {
+                match_inside_character(regex, &text[range.end..])?
+            } else {
+                None
+            };
+            if inside.is_some_and(|len| len > 0 || !self.call.search.replaces()) {
+                return Err(splits_character());
+            }
+            each(Found { regex, text, captures, range, is_repeated: inside.is_some() })?;
             if !is_global {
                 break;
             }
@@ -318,6 +329,8 @@ struct Found<'t, 'a> {
     text: &'t Text<'a>,
     captures: Captures<'t, str>,
     range: std::ops::Range<usize>,
+    /// Whether jq repeats this empty match inside the next character.
+    is_repeated: bool,
 }
 
 impl<'a> Found<'_, 'a> {
@@ -360,6 +373,26 @@ impl<'a> Found<'_, 'a> {
         });
         describe(0, ("captures", groups.collect()))
     }
+}
+
+/// After an empty match, jq continues at the next byte, even inside a character, and reads such a
+/// byte as Latin-1. Returns the length of a match that starts inside the first character of `rest`.
+fn match_inside_character<'a>(regex: &Regex, rest: &str) -> Outcome<'a, Option<usize>> {
+    let mut chars = rest.chars();
+    let Some(first) = chars.next().filter(|first| !first.is_ascii()) else { return Ok(None) };
+    let mut probe = String::from(first);
+    probe.extend(rest.bytes().take(first.len_utf8()).skip(1).map(char::from));
+    let character_end = probe.len();
+    probe.extend(chars.next());
+    let captures = regex.captures_from_pos(probe.as_str(), first.len_utf8()).map_err(gave_up)?;
+    let found = captures.and_then(|captures| captures.get(0)).map(|whole| whole.range());
+    Ok(found.filter(|range| range.start < character_end).map(|range| range.len()))
+}
+
+fn splits_character<'a>() -> Exception<'a> {
+    let template = "the pattern matches the empty string, so jq would split a multi-byte \
+                    character; use + instead of *, or split(\"\") for characters";
+    Exception::fatal(template, &[])
 }
 
 fn gave_up<'a>(_: fancy_regex::Error) -> Exception<'a> {

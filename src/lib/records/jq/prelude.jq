@@ -55,8 +55,13 @@ def reverse: [.[range(length - 1; -1; -1)]];
 def flatten: _flatten(-1);
 def flatten($depth):
   if $depth < 0 then error("flatten depth must not be negative") end | _flatten($depth);
+def indices($wanted):
+  if type == "string" and ($wanted | type) == "string" then _indices($wanted)
+  elif type == "array" and ($wanted | type) != "array" then .[[$wanted]]
+  else .[$wanted]
+  end;
 def index($wanted): indices($wanted) | first;
-def rindex($wanted): indices($wanted) | last;
+def rindex($wanted): indices($wanted) | .[-1:][0];
 def transpose: . as $rows | [range(map(length) | max // 0) as $column | $rows | map(.[$column])];
 def combinations:
   def extend($rows):

@@ -8,7 +8,6 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use super::document::Document;
 use super::number::Number;
 use super::operators::{calculate, split};
-use super::paths;
 use super::text::Text;
 use super::value::exception::{Exception, Outcome};
 use super::value::{BYTES_MAX, Builtin, Value, too_large};
@@ -53,7 +52,7 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
             Ok(split(text(&input, MESSAGE)?, text(&arguments[0], MESSAGE)?))
         },
         ("join", 1) => |input, arguments| join(&input, &arguments[0]),
-        ("indices", 1) => |input, arguments| indices(&input, &arguments[0]),
+        ("_indices", 1) => |input, arguments| indices(&input, &arguments[0]),
         ("@html", 0) => |input, _| {
             let entities =
                 [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('\'', "&apos;"), ('"', "&quot;")];
@@ -174,18 +173,13 @@ fn join<'a>(items: &Value<'a>, separator: &Value<'a>) -> Outcome<'a> {
 
 /// As in jq 1.7, a position in a string counts bytes, and occurrences may overlap.
 fn indices<'a>(value: &Value<'a>, wanted: &Value<'a>) -> Outcome<'a> {
-    match (value, wanted) {
-        (Value::String(text), Value::String(wanted)) => {
-            let finder = memchr::memmem::Finder::new(wanted.as_bytes());
-            let find_from = |start: usize| Some(start + finder.find(&text.as_bytes()[start..])?);
-            let first = if wanted.is_empty() { None } else { find_from(0) };
-            Ok(std::iter::successors(first, |at| find_from(at + 1)).map(Value::count).collect())
-        }
-        (Value::Array(_), _) if !matches!(wanted, Value::Array(_)) => {
-            paths::index(value, &vec![wanted.clone()].into())
-        }
-        _ => paths::index(value, wanted),
-    }
+    let (Value::String(text), Value::String(wanted)) = (value, wanted) else {
+        return Err(Exception::error("Cannot index %t with %t", &[value, wanted]));
+    };
+    let finder = memchr::memmem::Finder::new(wanted.as_bytes());
+    let find_from = |start: usize| Some(start + finder.find(&text.as_bytes()[start..])?);
+    let first = if wanted.is_empty() { None } else { find_from(0) };
+    Ok(std::iter::successors(first, |at| find_from(at + 1)).map(Value::count).collect())
 }
 
 fn escape(text: &str, replacements: &[(char, &str)]) -> String {

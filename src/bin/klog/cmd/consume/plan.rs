@@ -272,6 +272,14 @@ impl Plan {
                 }
             }
             self.total = Some(total);
+        } else if let (OffsetExpr::Start | OffsetExpr::Time(_), OffsetExpr::Time(_)) = (from, to) {
+            // An empty range is not fetched, so only a resolved start gets committed. Without that
+            // commit, the next run would apply its own start time and skip the late records.
+            for (tp, start) in session.resolve_offsets(from, ends)? {
+                if let Some(end) = end_offsets.get(&tp).filter(|end| **end <= start) {
+                    self.from.insert(tp, Position::At(*end));
+                }
+            }
         }
         self.to = Some(end_offsets);
         Ok(())
@@ -289,7 +297,7 @@ impl Plan {
         for (tp, range) in found.iter().filter(|(_, range)| range.first_newer < range.end) {
             out.warn(format!(
                 "{tp}: the group stops at offset {}, the first record after the range, although \
-                 older records follow it; omit -g to print those too",
+                 older records follow it; the next run that passes it prints them",
                 range.first_newer
             ));
         }

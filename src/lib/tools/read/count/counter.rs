@@ -174,7 +174,11 @@ impl Results {
         let run = |filter: &JqFilter, each: &mut dyn FnMut(JqValue<'_>)| match filter
             .values(&input, each)
         {
-            Err(JqError { kind: JqErrorKind::Failed, .. }) if view.value.is_none() => Ok(()),
+            Err(JqError { kind: JqErrorKind::Failed | JqErrorKind::Fatal, .. })
+                if view.value.is_none() =>
+            {
+                Ok(())
+            }
             result => result,
         };
 

@@ -42,8 +42,13 @@ pub enum PipelineErrorKind {
     Undecodable,
     /// An expression reads this member, which is not UTF-8.
     Unreadable(&'static str),
-    /// The expression with this name failed.
-    Expression(&'static str),
+    /// An expression failed.
+    Expression {
+        /// What errors call the expression.
+        name: &'static str,
+        /// Whether `try` catches the error.
+        is_catchable: bool,
+    },
     /// A condition returned an edited record.
     Edits,
     /// The partition of a key cannot be computed, because keys are encoded with a schema.
@@ -65,7 +70,7 @@ impl PipelineErrorKind {
             | PipelineErrorKind::InvalidSchema
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Unreadable(_)
-            | PipelineErrorKind::Expression(_)
+            | PipelineErrorKind::Expression { .. }
             | PipelineErrorKind::Unmappable => true,
         }
     }

@@ -100,8 +100,11 @@ impl Expression {
                      unchanged"
                 ),
             },
-            JqErrorKind::Failed => PipelineError {
-                kind: PipelineErrorKind::Expression(name),
+            JqErrorKind::Failed | JqErrorKind::Fatal => PipelineError {
+                kind: PipelineErrorKind::Expression {
+                    name,
+                    is_catchable: error.kind == JqErrorKind::Failed,
+                },
                 message: format!("{name} failed{at}: {error}"),
             },
         }

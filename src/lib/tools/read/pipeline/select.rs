@@ -83,7 +83,7 @@ impl Selection {
             match condition.holds(&view, embed, problems) {
                 Ok(true) => {}
                 Ok(false) => return Ok(false),
-                Err(PipelineError { kind: PipelineErrorKind::Expression(name), .. })
+                Err(PipelineError { kind: PipelineErrorKind::Expression { name, .. }, .. })
                     if decoder.policy.edits =>
                 {
                     let message = format!("{name} failed{}", at(record));

@@ -71,7 +71,7 @@ pub enum Outcome {
 pub enum Failure {
     Unreadable(String),
     Edits(String),
-    Failed(String),
+    Failed { message: String, is_catchable: bool },
 }
 
 impl From<PipelineError> for Failure {
@@ -81,7 +81,9 @@ impl From<PipelineError> for Failure {
         } else if matches!(kind, PipelineErrorKind::Edits) {
             Failure::Edits(message)
         } else {
-            Failure::Failed(message)
+            let is_catchable =
+                matches!(kind, PipelineErrorKind::Expression { is_catchable: true, .. });
+            Failure::Failed { message, is_catchable }
         }
     }
 }
@@ -91,7 +93,9 @@ impl From<Failure> for PipelineError {
         let (kind, message) = match failure {
             Failure::Unreadable(message) => (PipelineErrorKind::Unreadable("value"), message),
             Failure::Edits(message) => (PipelineErrorKind::Edits, message),
-            Failure::Failed(message) => (PipelineErrorKind::Expression(EXPRESSION_NAME), message),
+            Failure::Failed { message, is_catchable } => {
+                (PipelineErrorKind::Expression { name: EXPRESSION_NAME, is_catchable }, message)
+            }
         };
         PipelineError { kind, message }
     }
