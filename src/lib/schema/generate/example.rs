@@ -3,7 +3,10 @@
 //! A string of no known kind keeps its letters, because it may be one of a fixed set, such as a
 //! status.
 
+use std::net::Ipv4Addr;
+
 use jiff::civil::Date;
+use jiff::fmt::strtime;
 
 use super::node::{ListLayout, Member, Node};
 use super::number::{Count, Domain, Number, NumberEncoding, SCALE_MAX, Step};
@@ -14,6 +17,26 @@ use crate::schema::json::Json;
 
 /// The years 2001 to 2096, in days since 1970.
 const RECENT_DAYS: std::ops::Range<i64> = 11_500..46_000;
+/// Consumers often select by fields whose names end in these words, so their values stay.
+const SELECTORS: [&str; 8] =
+    ["version", "type", "status", "region", "encoding", "charset", "algorithm", "protocol"];
+/// The layouts of dates other than ISO 8601's.
+const DATE_LAYOUTS: [&str; 12] = [
+    "%Y/%m/%d",
+    "%Y.%m.%d",
+    "%d.%m.%Y",
+    "%d/%m/%Y",
+    "%m/%d/%Y",
+    "%d-%m-%Y",
+    "%m-%d-%Y",
+    "%d %b %Y",
+    "%d-%b-%Y",
+    "%b %d, %Y",
+    "%a, %d %b %Y",
+    "%Y-%m",
+];
+/// What can follow such a date.
+const CLOCK_LAYOUTS: [&str; 4] = ["", " %H:%M", " %H:%M:%S", " %H:%M:%S GMT"];
 
 pub(super) fn plan(json: &Json<'_>, planner: &mut Planner<'_>) -> Planned {
     Ok(match json {
@@ -61,6 +84,10 @@ fn number(text: &str, planner: &Planner<'_>) -> Option<Number> {
     }
 
     let name = planner.name();
+    let is_compact_date = !name.time_units().is_empty() && has_layout(text, "%Y%m%d");
+    if is_compact_date || SELECTORS.iter().any(|word| name.ends_with(word)) {
+        return None;
+    }
     if step == Step::ONE && name.is_id() {
         let max = count.saturating_abs().saturating_mul(2).max(99_999);
         let count = planner.special_integer(&(1..=i64::MAX)).unwrap_or(Count::Range(1..=max));
@@ -94,7 +121,7 @@ fn number(text: &str, planner: &Planner<'_>) -> Option<Number> {
 }
 
 fn string(text: &str, planner: &mut Planner<'_>) -> Text {
-    if let Some(time) = time(text, planner.moment()) {
+    if let Some(time) = time(text, planner.moment()).or_else(|| other_time(text, planner)) {
         return time;
     }
     let is_uuid = text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
@@ -110,7 +137,7 @@ fn string(text: &str, planner: &mut Planner<'_>) -> Text {
     let format = match text {
         _ if is_uuid => "uuid",
         _ if is_email => "email",
-        _ if text.parse::<std::net::Ipv4Addr>().is_ok() => "ipv4",
+        _ if text.parse::<Ipv4Addr>().is_ok() => "ipv4",
         _ if text.parse::<std::net::Ipv6Addr>().is_ok() => "ipv6",
         _ if is_code && name.ends_with("country") => "countrycode",
         _ if is_full_name && name.ends_with("name") => "name",
@@ -124,8 +151,8 @@ fn string(text: &str, planner: &mut Planner<'_>) -> Text {
     if let Some(known) = known.or_else(personal) {
         return known;
     }
-    // Consumers often select by these.
-    if ["version", "type", "status", "region"].iter().any(|word| name.ends_with(word)) {
+    let is_selector = SELECTORS.iter().any(|word| name.ends_with(word));
+    if is_selector || !name.is_id() && has_bounded_digits(text) {
         return Text::literal(text);
     }
     if name.is_id() && !has_digit {
@@ -149,12 +176,50 @@ fn time(text: &str, moment: Moment) -> Option<Text> {
     let fraction = rest.split_once('.').map_or(String::new(), |(_, fraction)| {
         format!("%.{}f", fraction.bytes().take_while(u8::is_ascii_digit).count().clamp(1, 9))
     });
-    let offset = match pieces.offset() {
-        None => "",
-        Some(_) if rest.ends_with('Z') => "Z",
-        Some(_) => "+00:00",
+    let offset = match (pieces.offset(), rest.rsplit(['+', '-']).next().map(str::len)) {
+        (None, _) => "",
+        _ if rest.ends_with('Z') => "Z",
+        (_, Some(2)) => "+00",
+        (_, Some(4)) => "+0000",
+        _ => "+00:00",
     };
-    Some(Text::Time(moment, format!("{DATE}{separator}%H:%M:%S{fraction}{offset}")))
+    let has_seconds = rest.as_bytes().get("T10:30".len()) == Some(&b':');
+    let seconds = if has_seconds { ":%S" } else { "" };
+    Some(Text::Time(moment, format!("{DATE}{separator}%H:%M{seconds}{fraction}{offset}")))
+}
+
+/// Returns times in the layout of `text`, if that is a date in another common layout.
+fn other_time(text: &str, planner: &Planner<'_>) -> Option<Text> {
+    // Digits alone are a date only if the name says so.
+    let compact = (!planner.name().time_units().is_empty()).then_some("%Y%m%d");
+    let dates = DATE_LAYOUTS.into_iter().chain(compact);
+    let layouts = dates.flat_map(|date| CLOCK_LAYOUTS.map(|clock| format!("{date}{clock}")));
+    let mut fitting = layouts.filter(|layout| has_layout(text, layout));
+    let layout = fitting.next()?;
+    // Other dates than 01/02/2026 would be valid in only one of its two orders.
+    let is_ambiguous = fitting.next().is_some();
+    Some(if is_ambiguous { Text::literal(text) } else { Text::Time(planner.moment(), layout) })
+}
+
+fn has_layout(text: &str, layout: &str) -> bool {
+    let year = strtime::parse(layout, text).ok().and_then(|time| time.year());
+    year.is_some_and(|year| (1900..=2100).contains(&year))
+}
+
+/// Returns whether other digits would be invalid, as in a time of day, a date of an unknown layout
+/// or a network, or would address a stranger's host.
+fn has_bounded_digits(text: &str) -> bool {
+    let is_clock = |part: &[u8]| matches!(part, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
+    let has_clock = text.as_bytes().windows(4).any(is_clock);
+    let mut numbers = text.split(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '/'));
+    let is_short_date = |part: &str| {
+        ['.', '/'].into_iter().any(|mark| {
+            let lengths = Vec::from_iter(part.split(mark).map(str::len));
+            matches!((mark, &lengths[..]), ('/', [1 | 2, 1 | 2, 2]) | ('.', [2, 2, 2]))
+        })
+    };
+    let has_address = |part: &str| part.split('/').any(|host| host.parse::<Ipv4Addr>().is_ok());
+    has_clock || numbers.any(|part| is_short_date(part) || has_address(part))
 }
 
 /// Replaces each run of digits with random ones. The last run of an id is long enough for many ids.

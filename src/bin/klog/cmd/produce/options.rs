@@ -348,7 +348,9 @@ fn locale(args: &ProduceArgs, framing: &Framing) -> Result<CellLocale, Failure> 
         let message = format!("{flag} requires --timestamp-field, or CSV with --value-schema");
         return Err(Failure::usage(message).hint(as_written));
     }
-    let time_zone = args.time_zone.as_deref().map(CellLocale::parse_time_zone).transpose()?;
+    // The generator writes its times in UTC.
+    let zone_name = args.time_zone.as_deref().or(args.traffic.generate.then_some("UTC"));
+    let time_zone = zone_name.map(CellLocale::parse_time_zone).transpose()?;
     Ok(CellLocale { decimal_mark: args.decimal_mark, date_order: args.date_order, time_zone })
 }
 

@@ -1,5 +1,7 @@
 //! Validates the flags that generate and replay records.
 
+use std::path::PathBuf;
+
 use klog::internal::records::input::Framing;
 
 use super::command::ProduceArgs;
@@ -33,12 +35,35 @@ impl Traffic {
         if flags.repeats && (files.is_empty() || files.iter().any(|file| file.as_os_str() == "-")) {
             return Err(Failure::usage("--loop cannot repeat stdin").hint("name a file with -l"));
         }
+        // A file that is missing or unreadable is reported when it is opened.
+        let is_stream = |file: &&PathBuf| {
+            file.metadata().is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
+        };
+        if flags.repeats
+            && let Some(stream) = files.iter().find(is_stream)
+        {
+            let message = format!("--loop cannot repeat {}, which is not a file", stream.display());
+            return Err(Failure::usage(message).hint("save the input in a file first"));
+        }
+        let is_schema = |file: &&PathBuf| {
+            file.extension().is_some_and(|extension| extension == "avsc" || extension == "proto")
+        };
+        if flags.generate
+            && let Some(schema) = files.iter().find(is_schema)
+        {
+            let message = format!("{} is a schema, not an example", schema.display());
+            return Err(Failure::usage(message).hint("pass it with --value-schema"));
+        }
         if flags.speed.is_some() && !framing.may_have_timestamps() {
             return Err(Failure::usage("--speed needs input with timestamps")
                 .hint("read it with -J, with --input and --timestamp-field, or with %T in -f"));
         }
 
         let is_endless = (flags.generate || flags.repeats) && flags.count.is_none();
+        if is_endless && args.txn.is_some() && args.txn_every.is_none() {
+            return Err(Failure::usage("the input never ends, so --txn would never commit")
+                .hint("add --count or --txn-every"));
+        }
         let has_pace = args.rate.is_some() || flags.speed.is_some();
         Ok(Traffic {
             generates: flags.generate,

@@ -141,6 +141,7 @@ fn constrained(
 
     let mut grammars = vec![plausible];
     grammars.extend(planner.code_text());
+    grammars.extend(merged.keyword("format").filter_map(Value::as_str).find_map(short_text));
     for pattern in &patterns {
         for extra in [EXTRA_CHARS, 2 * min + 64] {
             grammars.extend(text_for(pattern, extra.min(max)));
@@ -165,6 +166,18 @@ fn constrained(
     first_valid(grammars, &is_valid, planner).ok_or_else(|| {
         planner.error("found no string with its pattern, format and length; simplify the pattern")
     })
+}
+
+/// Returns strings of a format for a field that is too short for its plausible ones.
+fn short_text(format: &str) -> Option<Text> {
+    // RFC 2606 reserves the top-level domain.
+    let (prefix, suffix) = match format {
+        "email" | "idn-email" => ("", "@x.test"),
+        "hostname" | "idn-hostname" => ("", ".test"),
+        "uri" | "iri" | "uri-reference" | "iri-reference" => ("http://", ".test"),
+        _ => return None,
+    };
+    Some(Text::letters(1..=6).between(prefix, suffix))
 }
 
 fn first_valid(
