@@ -16,10 +16,9 @@ pub fn write(out: &mut Vec<u8>, value: &[u8]) {
 /// Appends a JSON number without an exponent or trailing zeros.
 #[inline]
 pub fn write_number(out: &mut Vec<u8>, number: &[u8]) {
-    let is_shortest = !number.iter().any(|byte| matches!(byte, b'e' | b'E'))
-        && !(number.ends_with(b"0") && number.contains(&b'.'))
-        && number != b"-0";
-    if is_shortest {
+    let has_exponent = number.iter().any(|byte| matches!(byte, b'e' | b'E'));
+    let has_trailing_zero = number.ends_with(b"0") && number.contains(&b'.');
+    if !has_exponent && !has_trailing_zero && number != b"-0" {
         return out.extend_from_slice(number);
     }
     match str::from_utf8(number).ok().and_then(Decimal::parse) {

@@ -183,25 +183,10 @@ impl JqFilter {
         Ok(results)
     }
 
-    /// Returns whether a result is neither `false` nor `null`.
+    /// Returns whether a result is neither `false` nor `null`. A string, array or object that is
+    /// not the record or a part of it is [`JqErrorKind::Reshaped`], because its author expects an
+    /// edit.
     pub fn selects(&self, record: &RecordView<'_>, embed: Embed) -> Result<bool, JqError> {
-        let input = JqInput::new(record, embed);
-        let mut is_selected = false;
-        self.evaluate(self.root(&input), &mut |result| {
-            is_selected |= result.is_true();
-            Ok(())
-        })?;
-        Ok(is_selected)
-    }
-
-    /// Like [`JqFilter::selects`], where the caller writes the record unchanged. A string, array
-    /// or object that is not the record or a part of it is [`JqErrorKind::Reshaped`], because its
-    /// author expects an edit.
-    pub fn selects_unchanged(
-        &self,
-        record: &RecordView<'_>,
-        embed: Embed,
-    ) -> Result<bool, JqError> {
         let input = JqInput::new(record, embed);
         let root = self.root(&input);
         let mut is_selected = false;

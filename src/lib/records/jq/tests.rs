@@ -169,8 +169,7 @@ fn an_expression_says_what_must_be_decoded() {
 #[test]
 fn a_selection_must_not_reshape() {
     let record = record(Some(br#"{"id":1,"email":"a@b","user":{"id":2}}"#));
-    let selects =
-        |code| filter(code).selects_unchanged(&record, Embed::Value).map_err(|error| error.kind);
+    let selects = |code| filter(code).selects(&record, Embed::Value).map_err(|error| error.kind);
     for code in [".", "select(.value.id == 1)", ".value.email", ".value.user", ".headers", "1"] {
         assert_eq!(selects(code), Ok(true), "{code}");
     }

@@ -32,6 +32,9 @@ const TYPES: [(&str, &[&str]); 7] = [
     ("null", &[]),
 ];
 
+/// A subschema and one of its keywords that has alternatives.
+type Choice = (NodeId, &'static str);
+
 impl JsonSchema {
     pub fn plan(&self, planner: &mut Planner<'_>) -> Planned {
         let root = &self.graph.nodes[ROOT];
@@ -60,7 +63,7 @@ struct Merged<'a> {
     graph: &'a Graph,
     ids: Vec<NodeId>,
     /// The keywords of which one alternative is among `ids`.
-    chosen: Vec<(NodeId, &'static str)>,
+    chosen: Vec<Choice>,
 }
 
 impl<'a> Merged<'a> {
@@ -146,7 +149,7 @@ impl<'a> Merged<'a> {
     }
 
     /// Returns a keyword that is not decided yet, and the subschemas of each of its alternatives.
-    fn next_choice(&self) -> Option<((NodeId, &'static str), Vec<Vec<NodeId>>)> {
+    fn next_choice(&self) -> Option<(Choice, Vec<Vec<NodeId>>)> {
         let keywords: &[&'static str] = match self.chosen.len() {
             ..CONDITIONS_MAX => &["anyOf", "oneOf", "if"],
             CONDITIONS_MAX..CHOICES_MAX => &["anyOf", "oneOf"],

@@ -63,7 +63,7 @@ impl Expression {
         embed: Embed,
         problems: &mut Vec<Problem>,
     ) -> Result<bool, PipelineError> {
-        self.evaluate(record, problems, |filter| filter.selects_unchanged(record, embed))
+        self.evaluate(record, problems, |filter| filter.selects(record, embed))
     }
 
     /// Calls `run` with the compiled expression, and names the record in its error. With
