@@ -76,6 +76,8 @@ fn offsets_do_not_count_but_order_and_null_do() {
     create(&node, "empty", 1, &[]);
     check(&node, "empty a", [0, 0, 0, 2]);
     run_words(&node, "topic diff a a", "").assert_failure(2, &["itself"]);
+    run_words(&node, &format!("topic diff a --to {}", node.address()), "")
+        .assert_failure(2, &["itself"]);
     run_words(&node, "topic diff a empty -o 1", "").assert_failure(2, &["only times"]);
 }
 

@@ -115,6 +115,40 @@ fn keys_from_two_partitions_do_not_merge_in_a_compacted_target() {
 }
 
 #[test]
+fn filter_on_values_keeps_the_tombstones_of_copied_keys() {
+    let node = Node::start();
+    ok_words(&node, "topic create t shared -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce shared -K =", "other=0\n");
+    ok_words(&node, "produce t -K = -Z", "a=1\nb=1\nother=2\na=\nother=\n");
+    for (target, flags, expected) in [
+        ("grep", "--grep v:1", "a=1\nb=1\na=NULL\n"),
+        ("shared", "--where .value==1 --append", "other=0\na=1\nb=1\na=NULL\n"),
+        ("values", "--where .value!=null", "a=1\nb=1\nother=2\n"),
+        ("early", "--where .value==1 --where .offset<3", "a=1\nb=1\n"),
+    ] {
+        ok_words(&node, &format!("topic copy t {target} {flags}"), "");
+        assert_eq!(ok_words(&node, &format!("consume {target} -e -K = -Z"), ""), expected);
+    }
+
+    let resumable = "topic copy t c --txn id --where .value==1 --map .key|=ascii_upcase";
+    ok_words(&node, resumable, "");
+    ok_words(&node, "produce t -K = -Z", "other=\nb=\n");
+    ok_words(&node, resumable, "");
+    until_holds(&node, "c -K = -Z", "A=1\nB=1\nA=NULL\nB=NULL\n");
+}
+
+#[test]
+fn map_that_changes_nothing_is_reported() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "{\"id\":1}\n{\"email\":\"a\"}\n");
+    for (field, is_reported) in [("emial", true), ("email", false)] {
+        let copy = format!("topic copy t {field} --map del(.value.{field})");
+        let stderr = run_words(&node, &copy, "").assert_success().stderr;
+        assert_eq!(stderr.contains("--map changed no record"), is_reported, "{stderr}");
+    }
+}
+
+#[test]
 fn record_that_does_not_fit_is_neither_written_nor_quoted() {
     let side = Side::start();
     let schema = side.file("user.avsc", USER);

@@ -2,6 +2,7 @@
 
 mod args;
 mod clusters;
+mod deletions;
 mod preview;
 mod target;
 mod transform;
@@ -18,6 +19,7 @@ use serde_json::json;
 use self::args::CopyArgs;
 pub use self::args::{SafetyArgs, SourceWaitArgs};
 pub use self::clusters::{Clusters, client_config, connect};
+use self::deletions::Deletions;
 use self::target::{APPEND_HINT, NewTarget};
 use self::transform::{RecordTransform, Registries};
 use super::filter::Filter;
@@ -125,7 +127,8 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         return preview::print(&plan, &mut filter, clusters.source.endpoint(), &args, ctx);
     }
     let translates = !plan.shares_cluster || args.to_registry.is_some();
-    let transform = RecordTransform::new(&filter, translates.then_some(&registries), &args, out);
+    let mut transform =
+        RecordTransform::new(&filter, translates.then_some(&registries), &args, out);
 
     let new_target = match &plan.existing_target {
         Some(_) => None,
@@ -146,6 +149,9 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(_) | None => new_target.as_ref().and_then(|new| new.topic.replicas),
     };
     let mut copier = plan.copier(replicas, &shutdown.token)?;
+    if let Some(transform) = &mut transform {
+        transform.deletions = Deletions::new(&filter, &plan, &clusters, &args)?;
+    }
     let target = match new_target {
         Some(new_target) => new_target.create(&clusters, &args)?,
         None => plan.existing_target.clone().expect("a target is new or exists"),
@@ -200,10 +206,13 @@ fn copy_records<'a>(
     let expected = if filter_hash.is_none() && !follows { u64::try_from(total).ok() } else { None };
     let mut progress = out.progress("copied", expected, Unit::Records);
 
-    let transform = transform.as_mut().map(|transform| transform as &mut dyn Transform);
+    let stage = transform.as_mut().map(|transform| transform as &mut dyn Transform);
     let copied =
-        plan.run(&mut copier, transform, &mut shutdown.token, &mut |stored| progress.set(stored));
+        plan.run(&mut copier, stage, &mut shutdown.token, &mut |stored| progress.set(stored));
     progress.clear();
+    if let (Some(transform), Ok(_)) = (&transform, &copied) {
+        transform.warn_if_unedited();
+    }
     let (outcome, gap) = match copied {
         Ok(copied) => copied,
         Err(error) => return Err(abort(copier, error, params, out).into()),

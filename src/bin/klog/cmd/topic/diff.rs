@@ -12,7 +12,7 @@ use klog::internal::registry::RegistryClient;
 use klog::internal::tools::read::diff::{self, DiffError, DiffMode, DiffParams, DiffTopic};
 use klog::internal::tools::read::snapshot;
 use klog::internal::tools::read::time_range::TimeFilter;
-use klog::types::TopicName;
+use klog::types::{TopicId, TopicName};
 
 use super::copy::{Clusters, SourceWaitArgs};
 use super::count::MemoryArgs;
@@ -107,8 +107,7 @@ fn run(args: DiffArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let names = [name(&args.a)?, name(args.b.as_ref().unwrap_or(&args.a))?];
     if names[0] == names[1] && args.to_cluster.is_none() {
-        let failure = Failure::usage("cannot compare a topic with itself");
-        return Err(failure.hint("name a second topic, or another cluster with --to").into());
+        return Err(same_topic().into());
     }
     let range = parse_time_range(&args.offset)?;
     let params = DiffParams {
@@ -126,9 +125,6 @@ fn run(args: DiffArgs, ctx: &Context) -> anyhow::Result<()> {
     let registries = find_registries(&args, ctx, target_ctx.as_ref())?;
     let clusters = Clusters::open(ctx, target_ctx.as_ref(), &[])?;
     let sessions = [&clusters.source, clusters.target()];
-    if names[0] == names[1] && addresses(sessions[0]) == addresses(sessions[1]) {
-        out.warn("both clusters have the same brokers, so the topic may be compared with itself");
-    }
     let explain = |DiffError { side, error }: DiffError| match side {
         0 => clusters.source_error(error.into()),
         _ if clusters.are_two() => anyhow::Error::from(error).context("target cluster"),
@@ -147,6 +143,10 @@ fn run(args: DiffArgs, ctx: &Context) -> anyhow::Result<()> {
         anyhow::Ok(DiffTopic { endpoint, name, ranges: ranges.map_err(failed)?, registry })
     };
     let topics = [open(0)?, open(1)?];
+    if names[0] == names[1] && identity(sessions[0], &names[0]) == identity(sessions[1], &names[1])
+    {
+        return Err(same_topic().into());
+    }
     if !args.by_key {
         require_same_partitions(&topics)?;
     }
@@ -213,6 +213,18 @@ fn require_same_partitions([a, b]: &[DiffTopic<'_>; 2]) -> Result<(), Failure> {
         .hint("use --by-key to compare the current value of each key"))
 }
 
-fn addresses(session: &Session) -> BTreeSet<String> {
-    session.client.cluster().brokers.values().map(|broker| broker.address.clone()).collect()
+fn same_topic() -> Failure {
+    Failure::usage("cannot compare a topic with itself")
+        .hint("name a second topic, or another cluster with --to")
+}
+
+/// A restored backup has the same ids, and clusters behind two proxies can have the same addresses.
+fn identity(
+    session: &Session,
+    topic: &TopicName,
+) -> (Option<String>, Option<TopicId>, BTreeSet<String>) {
+    let cluster = session.client.cluster();
+    let topic_id = cluster.topics.get(topic).and_then(|info| info.id);
+    let addresses = cluster.brokers.values().map(|broker| broker.address.clone()).collect();
+    (cluster.id.clone(), topic_id, addresses)
 }

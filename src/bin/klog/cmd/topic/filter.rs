@@ -9,6 +9,7 @@ use klog::internal::tools::read::pipeline::{
 };
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
+use regex::Regex;
 use serde_json::json;
 use siphasher::sip::SipHasher;
 
@@ -41,6 +42,8 @@ pub struct Filter {
     /// Identifies the selection and the map in checkpoints. `None` if all records are selected, and
     /// none is changed.
     pub hash: Option<u64>,
+    /// Whether a filter says `.value != null`.
+    pub excludes_tombstones: bool,
     pub pipeline: Pipeline,
     pub problem_counts: ProblemCounts,
     out: Output,
@@ -84,6 +87,7 @@ impl Filter {
             range,
             has_relative_time: parse_offsets(&args.offset, now_ms() - 1000).ok() != Some(range),
             hash: hash(args, range, map_flags),
+            excludes_tombstones: excludes_tombstones(args),
             pipeline,
             problem_counts: ProblemCounts::new(ctx.out),
             out: ctx.out,
@@ -120,6 +124,12 @@ impl Filter {
             message: failure.message,
         }
     }
+}
+
+fn excludes_tombstones(args: &FilterArgs) -> bool {
+    let test = Regex::new(r"\.value\s*!=\s*null|null\s*!=\s*\.value\b").expect("valid");
+    args.pipeline.filters().iter().any(|(_, code)| test.is_match(code))
+        || args.jq.as_ref().is_some_and(|code| test.is_match(code))
 }
 
 /// Checkpoints store the result, so it must stay the same in later releases.

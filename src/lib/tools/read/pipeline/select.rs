@@ -38,6 +38,14 @@ impl Selection {
             && self.conditions.is_empty()
     }
 
+    /// Removes the filters that depend on the value, and returns whether there were any.
+    pub fn remove_value_filters(&mut self) -> bool {
+        let count = self.grep.len() + self.conditions.len();
+        self.grep.retain(|grep| !grep.reads_value());
+        self.conditions.retain(|condition| condition.condition_needs().value == Need::Unused);
+        self.grep.len() + self.conditions.len() < count
+    }
+
     pub(super) fn needs(&self) -> Needs {
         let key = self.key.iter().filter(|key| key.partitioner.is_none()).map(|_| KEY_NEEDS);
         key.chain(self.sample.map(|_| SAMPLE_NEEDS))

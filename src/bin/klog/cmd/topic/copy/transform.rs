@@ -13,6 +13,7 @@ use klog::internal::tools::{ToolError, ToolErrorKind};
 use regex::Regex;
 
 use super::args::CopyArgs;
+use super::deletions::Deletions;
 use crate::cmd::serializer::{SchemaOptions, serializer};
 use crate::cmd::topic::filter::Filter;
 use crate::context::Context;
@@ -26,6 +27,9 @@ pub struct RecordTransform<'a> {
     times: TimeFilter,
     worker: Worker,
     translators: Vec<(RecordPart, SchemaTranslator)>,
+    pub deletions: Option<Deletions>,
+    /// Whether `--map` has changed a record. `None` until it has had one with a value.
+    has_edited: Option<bool>,
     out: Output,
 }
 
@@ -92,8 +96,47 @@ impl<'a> RecordTransform<'a> {
             times: TimeFilter::bounded(filter.range),
             worker: filter.pipeline.worker(),
             translators,
+            deletions: None,
+            has_edited: None,
             out,
         })
+    }
+
+    /// Warns if `--map` did nothing. For a mask, that is what a misspelled field looks like.
+    pub fn warn_if_unedited(&self) {
+        if self.has_edited == Some(false) {
+            self.out.warn("--map changed no record in this run; check the names of its fields");
+        }
+    }
+
+    fn note_edits(&mut self, record: &RecordView<'_>, results: &[InputRecord<'_>]) {
+        let Some(map) = &self.filter.pipeline.map else { return };
+        let converts = map.key_schema.is_some() || map.value_schema.is_some();
+        if converts || self.has_edited == Some(true) || record.value.is_none() {
+            return;
+        }
+        match results {
+            [result] => self.has_edited = Some(!is_same(record, result)),
+            // Either the map or a filter has dropped the record.
+            [] if !self.filter.pipeline.selection.is_empty() => {}
+            _ => self.has_edited = Some(true),
+        }
+    }
+
+    /// Returns what to write for a tombstone that the pipeline has dropped.
+    fn map_dropped_tombstone<'r>(
+        &mut self,
+        record: &RecordView<'r>,
+    ) -> Result<Vec<InputRecord<'r>>, ToolError> {
+        let Some(deletions) = &mut self.deletions else { return Ok(Vec::new()) };
+        let results = deletions.worker.map(record);
+        let mut results = results.map_err(|error| self.filter.tool_error(error))?;
+        for result in &mut results {
+            let translated = self.translate(result);
+            translated.map_err(|error| self.translation_error(error, record))?;
+        }
+        results.retain(|result| self.deletions.as_ref().is_some_and(|it| it.includes(result)));
+        Ok(results)
     }
 
     /// Returns whether an id has changed.
@@ -156,11 +199,18 @@ impl Transform for RecordTransform<'_> {
         let results = self.worker.map(record);
         self.filter.problem_counts.add(self.worker.problems());
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
+        if results.is_empty() && record.value.is_none() {
+            return self.map_dropped_tombstone(record).map(Transformed::Replaced);
+        }
+        self.note_edits(record, &results);
 
         let mut is_unchanged = self.filter.pipeline.map.is_none() && !results.is_empty();
         for result in &mut results {
             let translated = self.translate(result);
             is_unchanged &= !translated.map_err(|error| self.translation_error(error, record))?;
+            if let Some(deletions) = &mut self.deletions {
+                deletions.add(result.key.as_deref());
+            }
         }
         Ok(if is_unchanged { Transformed::Unchanged } else { Transformed::Replaced(results) })
     }
@@ -204,6 +254,14 @@ pub fn set_schemas(
         }
     }
     Ok(())
+}
+
+fn is_same(record: &RecordView<'_>, result: &InputRecord<'_>) -> bool {
+    let headers = record.headers.iter().map(|header| (header.name, header.value));
+    result.key.as_deref() == record.key
+        && result.value.as_deref() == record.value
+        && result.timestamp.is_none_or(|ms| ms == record.timestamp)
+        && headers.eq(result.headers.iter().map(|(name, value)| (&name[..], value.as_deref())))
 }
 
 /// Returns the values of the environment variables that an expression names.
