@@ -178,7 +178,10 @@ impl Generation {
             && rotated.is_rotated()
             && rotated.position.origin == *origin
             && rotated.position.stamp.modified_ns >= stamp.modified_ns;
-        let Some(content) = rotated.content.as_mut().filter(|_| is_successor) else { return false };
+        if !is_successor {
+            return false;
+        }
+        let Some(content) = &mut rotated.content else { return false };
         let holds = fingerprint.matches(content).unwrap_or(false);
         content.stop_decoding();
         holds
