@@ -63,6 +63,13 @@ impl History {
         self.viewed.send_replace(Some(Instant::now()));
     }
 
+    /// Waits until the cluster is being sampled, because a page was viewed recently.
+    pub async fn sampling(&self) {
+        let mut viewed = self.viewed.subscribe();
+        // The sender is in `self`, so the channel stays open.
+        let _ = viewed.wait_for(is_recent).await;
+    }
+
     pub fn samples(&self) -> MutexGuard<'_, Samples> {
         lock(&self.samples)
     }
@@ -214,7 +221,6 @@ impl Series {
 pub async fn sample_while_viewed(console: Arc<Console>) {
     let mut viewed = console.history.viewed.subscribe();
     let mut sampler = None;
-    let is_recent = |at: &Option<Instant>| at.is_some_and(|at| at.elapsed() < WINDOW);
     while viewed.wait_for(is_recent).await.is_ok() {
         // Failures are ignored. Pages report the errors of their own requests.
         if let Ok(client) = console.client().await {
@@ -230,6 +236,10 @@ pub async fn sample_while_viewed(console: Arc<Console>) {
             console.history.samples().record_gap(Instant::now());
         }
     }
+}
+
+fn is_recent(viewed: &Option<Instant>) -> bool {
+    viewed.is_some_and(|at| at.elapsed() < WINDOW)
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use axum::body::{Body, HttpBody as _};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::client::{AclOperation, ClientError};
 use crate::console::error::{PageError, Result};
@@ -107,11 +107,15 @@ impl Session {
 
     /// Returns once the session is idle, or the brokers reject its credentials.
     async fn check_while_used(&self) {
+        let mut idle_at = Instant::now() + IDLE_TIMEOUT;
         loop {
             sleep(CHECK_PERIOD).await;
-            let used = timeout(IDLE_TIMEOUT, self.used.notified()).await;
-            if used.is_err() {
-                return;
+            tokio::select! {
+                biased;
+                () = self.used.notified() => idle_at = Instant::now() + IDLE_TIMEOUT,
+                // The sampler uses the credentials for minutes after the last request.
+                () = self.console.history.sampling() => (),
+                () = sleep_until(idle_at) => return,
             }
             let checked = authenticate(&self.console).await;
             if matches!(checked, Err(ClientError::Login { .. })) {
