@@ -33,3 +33,29 @@ fn growing_is_refused_for_schemas_and_confirmed_for_compacted_topics() {
     assert_eq!(post("prices", "grow", "partitions=2&confirmed=on").0, 200);
     assert_eq!(partitions("prices"), "2");
 }
+
+#[test]
+fn a_previewed_reset_does_not_apply_to_a_recreated_topic() {
+    let node = Node::start();
+    let create = || {
+        ok_words(&node, "topic create orders -p 1", "");
+        ok_words(&node, "produce orders", "a\nb\nc\n");
+        ok_words(&node, "group reset billing -t orders --to 1 -y", "");
+    };
+    create();
+    let console = Console::start(&node);
+    let preview = || {
+        let page = console.get("/groups/reset?name=billing&to=latest");
+        let id = page.split_once(r#""topic_id" value=""#).unwrap().1.split('"').next().unwrap();
+        format!(r#"plan=[["orders-0",1,3]]&topic_id={id}"#)
+    };
+    let outdated = preview();
+    ok_words(&node, "topic delete orders -y", "");
+    create();
+
+    let (status, body) = console.send("POST", "/groups/reset?name=billing", &outdated);
+    assert!(status == 409 && body.contains("recreated"), "{status} {body}");
+    // This plan also starts at offset 1, so it applies only if the first one changed nothing.
+    let (status, body) = console.send("POST", "/groups/reset?name=billing", &preview());
+    assert_eq!(status, 200, "{body}");
+}

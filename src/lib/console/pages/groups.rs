@@ -6,7 +6,7 @@ use axum::response::Response;
 use serde_json::{Value, json};
 
 use super::topics;
-use crate::client::GroupMember;
+use crate::client::{Client, GroupMember, TopicInfo};
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::history::Series;
 use crate::console::request::{PageRequest, encode};
@@ -21,7 +21,7 @@ use crate::tools::admin::groups::{self, GroupState, TopicReader};
 use crate::tools::admin::lag::LagSnapshot;
 use crate::tools::admin::lag_age::LagAges;
 use crate::tools::admin::reset::{ResetPlan, ResetTarget};
-use crate::types::{Offset, TopicPartition, visible};
+use crate::types::{Offset, TopicName, TopicPartition, visible};
 
 /// The stylesheet shows one of these charts, whose labels would be too small if it scaled the
 /// other.
@@ -216,7 +216,8 @@ pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
         json!({ "command": command, "group": summary(&state, &LagSnapshot::default()), "to": to });
     if request.has("to") {
         match plan_reset(request, to, &warnings).await {
-            Ok(planned) => {
+            Ok((planned, topic_ids)) => {
+                context["topic_ids"] = json!(topic_ids);
                 let plan = json!(planned);
                 context["plan_json"] = json!(plan.to_string());
                 context["plan"] = plan;
@@ -232,7 +233,7 @@ async fn plan_reset(
     request: &PageRequest,
     to: &str,
     warnings: &Warnings,
-) -> Result<Vec<PlannedOffset>> {
+) -> Result<(Vec<PlannedOffset>, Vec<String>)> {
     let topics = match (request.text("topic"), request.number("partition")?) {
         ("", None) => Vec::new(),
         ("", Some(_)) => {
@@ -254,7 +255,19 @@ async fn plan_reset(
     let client = request.console.dedicated_client().await?;
     let plan =
         Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings)).await?;
-    Ok(planned_offsets(&plan))
+    let topics = topics_of(&client, &plan.offsets).await?;
+    let topic_ids = topics.iter().map(|topic| topology::id_text(topic.id));
+    Ok((planned_offsets(&plan), topic_ids.collect()))
+}
+
+/// Fetches the topics of a plan, in the order of their names.
+async fn topics_of(client: &Client, offsets: &GroupOffsets) -> Result<Vec<TopicInfo>> {
+    let names: BTreeSet<TopicName> = offsets.keys().map(|tp| tp.topic.clone()).collect();
+    let mut topics = Vec::new();
+    for name in &names {
+        topics.push(client.refresh_topic(name, false).await?);
+    }
+    Ok(topics)
 }
 
 fn planned_offsets(plan: &ResetPlan) -> Vec<PlannedOffset> {
@@ -264,7 +277,8 @@ fn planned_offsets(plan: &ResetPlan) -> Vec<PlannedOffset> {
         .collect()
 }
 
-/// Applies exactly the offsets that the preview showed, if the group's offsets are still the same.
+/// Applies exactly the offsets that the preview showed, if the group's offsets and its topics are
+/// still the same.
 pub async fn reset(request: &PageRequest) -> Result<Response> {
     let malformed = || PageError::invalid("the reset plan is malformed: preview it again");
     let previewed: Vec<PlannedOffset> =
@@ -279,9 +293,15 @@ pub async fn reset(request: &PageRequest) -> Result<Response> {
         selected.entry(tp.topic.to_string()).or_default().insert(tp.partition.get());
     }
     let topics = Vec::from_iter(selected.into_iter().map(|(name, indexes)| (name, Some(indexes))));
+    let client = request.console.dedicated_client().await?;
+    let current = topics_of(&client, &offsets).await?;
+    for (index, topic) in current.iter().enumerate() {
+        let previewed_id = request.all("topic_id").nth(index).ok_or_else(malformed)?;
+        topology::check_id(previewed_id, topic)?;
+    }
+
     let target = ResetTarget::File { name: "the preview".to_owned(), offsets };
     let name = request.text("name");
-    let client = request.console.dedicated_client().await?;
     let warnings = Warnings::default();
     let plan = Box::pin(ResetPlan::new(&client, name, &target, &topics, &warnings)).await?;
     if planned_offsets(&plan) != previewed {
