@@ -44,7 +44,7 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 /// What the console connects to, and what it allows.
 #[derive(Clone)]
 pub struct ConsoleConfig {
-    /// The client config. Its timeouts bound how long a page waits for the brokers.
+    /// The client config. Its timeouts bound how long a page waits for a response.
     pub client: ClientConfig,
     /// The schema registry.
     pub registry: Option<RegistryClient>,
@@ -85,6 +85,9 @@ impl ConsoleServer {
     pub fn new(listener: Acceptor, mut config: ConsoleConfig) -> io::Result<ConsoleServer> {
         crate::tools::read::scan::configure_client(&mut config.client);
         crate::os::keep_heaps_small();
+        // The extra half lets a registry report that it cannot reach the brokers either.
+        let read_timeout = config.client.api_timeout.saturating_mul(3) / 2;
+        config.registry = config.registry.map(|registry| registry.with_read_timeout(read_timeout));
 
         let address = listener.address();
         Ok(ConsoleServer {

@@ -35,7 +35,10 @@ type Result<T, E = RegistryError> = std::result::Result<T, E>;
 
 /// A registry client. Clones share connections and cached schemas.
 #[derive(Clone, Debug)]
-pub struct RegistryClient(Arc<Shared>);
+pub struct RegistryClient {
+    shared: Arc<Shared>,
+    read_timeout: Option<Duration>,
+}
 
 #[derive(Debug)]
 struct Shared {
@@ -62,27 +65,33 @@ impl RegistryClient {
             reason,
             cause: None,
         })?;
-        Ok(RegistryClient(Arc::new(Shared { config, http, authorizer, cache: Mutex::default() })))
+        let shared = Arc::new(Shared { config, http, authorizer, cache: Mutex::default() });
+        Ok(RegistryClient { shared, read_timeout: None })
+    }
+
+    /// Limits how long a GET request waits for each server. Writes keep their longer timeout.
+    pub fn with_read_timeout(self, timeout: Duration) -> RegistryClient {
+        RegistryClient { read_timeout: Some(timeout), ..self }
     }
 
     /// Returns a client of the same registry that authenticates only as this user. It shares no
     /// connection or cached schema with this one.
     pub fn for_user(&self, user: &str, password: &str) -> Result<RegistryClient> {
-        let mut config = self.0.config.clone();
+        let mut config = self.shared.config.clone();
         config.set_basic_auth(user, password);
         // A registry may take the principal from a client certificate.
         config.client.security.own = KeyStore::default();
-        RegistryClient::new(config)
+        Ok(RegistryClient { read_timeout: self.read_timeout, ..RegistryClient::new(config)? })
     }
 
     /// See [`RegistryConfig::url`].
     pub fn url(&self) -> &str {
-        self.0.config.url()
+        self.shared.config.url()
     }
 
     /// See [`RegistryConfig::has_credentials`].
     pub fn has_credentials(&self) -> bool {
-        self.0.config.has_credentials()
+        self.shared.config.has_credentials()
     }
 
     /// Returns the schema with this id in the default context, from the cache if possible.
@@ -338,7 +347,7 @@ impl RegistryClient {
     }
 
     fn cached(&self, key: String, fetch: &dyn Fn() -> Result<SchemaText>) -> Result<SchemaText> {
-        let lock = || self.0.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.shared.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(text) = lock().get(&key) {
             return Ok(text.clone());
         }
@@ -371,15 +380,16 @@ impl RegistryClient {
         let text = body.map(Value::to_string);
         let body = text.as_deref().map(|text| HttpBody { content_type: CONTENT_TYPE, text });
         let send = |authorization: Option<&Password>| {
-            let response = self.0.http.send_request(HttpRequest {
+            let response = self.shared.http.send_request(HttpRequest {
                 method: &method,
                 path,
                 body,
                 authorization,
+                timeout: self.read_timeout.filter(|_| method == Method::GET),
             });
             response.map_err(|error| RegistryError::unreachable(self.url(), &error))
         };
-        let Some(authorizer) = &self.0.authorizer else {
+        let Some(authorizer) = &self.shared.authorizer else {
             let response = send(None)?;
             return self.decode(&response);
         };

@@ -133,6 +133,16 @@ fn the_registry_receives_only_the_users_credentials() {
 }
 
 #[test]
+fn pages_do_not_wait_long_for_a_hanging_registry() {
+    let sandbox = cluster(CLUSTER);
+    let registry = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", registry.local_addr().unwrap());
+    let console = console(&sandbox, &["--registry", &url, "-X", "default.api.timeout.ms=4000"]);
+    let (status, page) = sign_in(&console, "alice").get("/schemas");
+    assert!(status == 503 && page.contains("no response within 6 s"), "{page}");
+}
+
+#[test]
 fn subjects_follow_the_users_acls() {
     let sandbox = cluster(&format!("{CLUSTER}with: [registry]"));
     let schema = sandbox.path("salary.avsc");
@@ -248,7 +258,7 @@ fn failed_attempts_are_slowed_down() {
 
 #[test]
 fn sessions_are_limited_for_each_user_and_in_total() {
-    let users = Vec::from_iter((0..21).map(|index| format!("u{index}")));
+    let users = Vec::from_iter((0..23).map(|index| format!("u{index}")));
     let entries = users.iter().map(|user| format!("- {{ name: {user}, password: {user}-secret }}"));
     let sandbox = cluster(&format!("sasl: PLAIN\nusers:\n{}", Vec::from_iter(entries).join("\n")));
     let console = console(&sandbox, &[]);
@@ -260,6 +270,16 @@ fn sessions_are_limited_for_each_user_and_in_total() {
     assert!(!sessions[0].is_valid() && sessions[1].is_valid());
     assert_eq!(sessions[1].post("/logout", "").0, 204);
     assert!(sign_in(&console, "u20").is_valid());
+
+    // A session whose tab was closed still samples the cluster, so it must end with its user. The
+    // end of another session shows that the check after the last request has passed.
+    assert_eq!(sessions[5].get("/topics").0, 200);
+    sandbox.run("user delete u2 -y").assert_success();
+    sessions[10].wait_for_end();
+    let has_room = |user: &str| attempt(&console, user, &format!("{user}-secret")).0 == 200;
+    assert!(has_room("u21") && !has_room("u22"));
+    sandbox.run("user delete u1 -y").assert_success();
+    until("the unused session ends", TEST_TIMEOUT, || has_room("u22").then_some(()));
 }
 
 #[test]

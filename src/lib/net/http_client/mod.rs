@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
-use ureq::Agent;
 pub use ureq::http::Method;
-use ureq::http::{Request, StatusCode};
+use ureq::http::{Request, Response, StatusCode};
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{ConnectProxyConnector, Connector as _, TcpConnector};
+use ureq::{Agent, AsSendBody, Body, Timeout};
 
 use self::proxy::ProxyChoice;
 use self::socks::SocksConnector;
@@ -70,6 +70,8 @@ pub struct HttpRequest<'a> {
     pub body: Option<HttpBody<'a>>,
     /// Sent to the endpoints that have no such header of their own.
     pub authorization: Option<&'a Password>,
+    /// Replaces [`HttpPolicy::timeout`].
+    pub timeout: Option<Duration>,
 }
 
 /// A request body.
@@ -123,7 +125,7 @@ impl HttpClient {
     ) -> io::Result<HttpClient> {
         let mut servers = Vec::new();
         for endpoint in endpoints {
-            servers.push(Server::new(endpoint, security, policy, socks)?);
+            servers.push(Server::new(endpoint, security, socks)?);
         }
         Ok(HttpClient { servers, preferred: AtomicUsize::new(0), policy })
     }
@@ -136,13 +138,13 @@ impl HttpClient {
         path: &str,
         body: Option<HttpBody<'_>>,
     ) -> io::Result<HttpResponse> {
-        self.send_request(HttpRequest { method, path, body, authorization: None })
+        self.send_request(HttpRequest { method, path, body, authorization: None, timeout: None })
     }
 
     /// Like [`HttpClient::send`], with credentials that change over time.
     pub fn send_request(&self, request: HttpRequest<'_>) -> io::Result<HttpResponse> {
         let method = request.method;
-        let deadline = Instant::now() + self.policy.timeout;
+        let deadline = Instant::now() + request.timeout.unwrap_or(self.policy.timeout);
         let mut round_began = Instant::now();
         let mut response = self.send_to_any(request)?;
         for retry in 0..self.policy.retries {
@@ -176,7 +178,7 @@ impl HttpClient {
         for (index, server) in
             self.servers.iter().enumerate().cycle().skip(first).take(self.servers.len())
         {
-            let send = || server.send(request, self.policy.response_bytes_max);
+            let send = || server.send(request, self.policy);
             let attempt = match send() {
                 // The server may have closed a pooled connection.
                 Err(error) if *method != Method::DELETE && is_disconnect(&error) => send(),
@@ -206,7 +208,6 @@ impl Server {
     fn new(
         endpoint: HttpEndpoint,
         security: &TlsClientConfig,
-        policy: HttpPolicy,
         socks: Option<&SocksProxy>,
     ) -> io::Result<Server> {
         let config = Agent::config_builder()
@@ -214,7 +215,6 @@ impl Server {
             .max_redirects(0)
             .http_status_as_error(false)
             .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_global(Some(policy.timeout))
             .user_agent(concat!("klog/", env!("CARGO_PKG_VERSION")));
         let tls = if endpoint.url.starts_with("https:") {
             let loaded = tls_config(security, trust::provider())?;
@@ -253,9 +253,11 @@ impl Server {
 
     fn send(
         &self,
-        HttpRequest { method, path, body, authorization }: HttpRequest<'_>,
-        bytes_max: u64,
+        HttpRequest { method, path, body, authorization, timeout }: HttpRequest<'_>,
+        policy: HttpPolicy,
     ) -> io::Result<HttpResponse> {
+        let timeout = timeout.unwrap_or(policy.timeout);
+        let bytes_max = policy.response_bytes_max;
         let (agent, proxy) =
             self.route.as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
         let exchange = || -> Result<HttpResponse, ureq::Error> {
@@ -272,9 +274,10 @@ impl Server {
 
             let mut response = match body {
                 Some(body) => {
-                    agent.run(request.header("content-type", body.content_type).body(body.text)?)?
+                    let request = request.header("content-type", body.content_type);
+                    run(agent, request.body(body.text)?, timeout)?
                 }
-                None => agent.run(request.body(())?)?,
+                None => run(agent, request.body(())?, timeout)?,
             };
 
             let retry_after = response
@@ -285,7 +288,7 @@ impl Server {
             Ok(HttpResponse { status: response.status(), retry_after, body })
         };
 
-        exchange().map_err(ureq::Error::into_io).map_err(|error| match proxy {
+        exchange().map_err(|error| into_io(error, timeout)).map_err(|error| match proxy {
             Some(proxy) => io::Error::new(
                 error.kind(),
                 ProxiedError { source: error, proxy: proxy.to_string() },
@@ -303,6 +306,26 @@ impl HttpResponse {
             self.status.is_server_error() && self.status != StatusCode::NOT_IMPLEMENTED;
         self.status == StatusCode::TOO_MANY_REQUESTS || (is_transient && *method != Method::DELETE)
     }
+}
+
+fn run(
+    agent: &Agent,
+    request: Request<impl AsSendBody>,
+    timeout: Duration,
+) -> Result<Response<Body>, ureq::Error> {
+    agent.run(agent.configure_request(request).timeout_global(Some(timeout)).build())
+}
+
+/// Replaces the text of ureq's timeouts, which is "timeout: global".
+fn into_io(error: ureq::Error, timeout: Duration) -> io::Error {
+    let message = match error {
+        ureq::Error::Timeout(Timeout::Connect) => {
+            format!("no connection within {} s", CONNECT_TIMEOUT.as_secs())
+        }
+        ureq::Error::Timeout(_) => format!("no response within {} s", timeout.as_secs_f64()),
+        error => return error.into_io(),
+    };
+    io::Error::new(io::ErrorKind::TimedOut, message)
 }
 
 fn is_disconnect(error: &io::Error) -> bool {
