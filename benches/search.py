@@ -1,25 +1,54 @@
 #!/usr/bin/env python3
-"""Measures the CPU time of searching a topic of JSON events, against a temporary broker on loopback.
+"""Measures the CPU time of searching and counting nested JSON events, against a temporary broker on loopback.
 
-Every search must find the same one event. The comparison with jq is skipped if that is missing.
+The peers are DuckDB with one thread on a file of the same values, and jq. Needs jq, the Python package duckdb, and 2 GB in TMPDIR.
 """
 
 import argparse
 import json
+import random
 import resource
-import shlex
-import shutil
 import statistics
 import subprocess
-import sys
+import tempfile
+import time
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).parent / "compare"))
-import events
+import duckdb  # type: ignore[import-not-found]
 from input import TIMEOUT_S, broker
 
-TOPIC = "events"
-ROUNDS = 5
+WORDS = "alpha bravo charlie delta echo foxtrot golf hotel india juliet kilo lima".split()
+# The file is read this many times, which saves the time to generate more events.
+REPEATS = 10
+# A label, a jq condition, and the same condition in SQL.
+CONDITIONS = [
+    ("equality", '.value.status == "FAILED"', "status = 'FAILED'"),
+    ("substring", '.value.note | contains("kilo kilo kilo")', "contains(note, 'kilo kilo kilo')"),
+    ("range", ".value.total > 999", "total > 999"),
+    ("array", "any(.value.items[]; .price > 99.9)", "list_max(list_transform(items, lambda item: item.price)) > 99.9"),
+]
+
+# The CPU seconds of a run, and the number of its results.
+Run = tuple[float, int]
+
+
+def event(number: int, generator: random.Random) -> dict[str, object]:
+    """Returns an event of 300 B to 2 KB."""
+    below = generator.randrange
+    return {
+        "id": f"{generator.getrandbits(96):024x}",
+        "timestamp": 1_767_225_600_000 + number,
+        "status": "FAILED" if below(1000) == 0 else generator.choice(["OK", "PENDING", "SHIPPED"]),
+        "user": {"id": below(10**6), "email": f"user{below(10**6)}@example.com", "address": {"city": generator.choice(WORDS)}},
+        "total": below(100_000) / 100,
+        "items": [
+            {"sku": f"sku-{below(10**5)}", "quantity": below(1, 9), "price": below(10_000) / 100, "tags": generator.sample(WORDS, 2)}
+            for _ in range(below(1, 16))
+        ],
+        "note": " ".join(generator.choices(WORDS, k=below(5, 90))),
+    }
 
 
 def children_cpu_seconds() -> float:
@@ -27,47 +56,55 @@ def children_cpu_seconds() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def measure(command: str, event_id: str) -> float:
-    """Returns the CPU time of a shell command, which must print one line with the id."""
+def run(*command: str) -> Run:
     before = children_cpu_seconds()
-    output = subprocess.run(command, shell=True, check=True, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT_S).stdout
-    if output.count("\n") != 1 or event_id not in output:
-        raise SystemExit(f"{command} printed {output[:200]!r}")
-    return children_cpu_seconds() - before
+    output = subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=TIMEOUT_S).stdout
+    return children_cpu_seconds() - before, output.count(b"\n")
 
 
-def searches(binaries: dict[str, str], address: str, event_id: str) -> dict[str, str]:
-    """Returns shell commands by label."""
-    commands = {}
-    for suffix, binary in binaries.items():
-        consume = shlex.join([binary, "consume", TOPIC, "-e", "-q", "-b", address])
-        commands[f"--grep{suffix}"] = f"{consume} --grep v:{event_id}"
-        commands[f"--jq{suffix}"] = f"""{consume} --jq 'select(.value.event_id == "{event_id}")'"""
-        commands[f"--jq startswith{suffix}"] = f"""{consume} --jq 'select(.value.event_id | startswith("{event_id}"))'"""
-        if not suffix and shutil.which("jq"):
-            commands["consume | jq"] = f"""{consume} | jq -c 'select(.event_id == "{event_id}")'"""
-    return commands
+def run_sql(sql: str) -> Run:
+    with duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False}) as connection:
+        before = time.process_time()
+        rows = connection.execute(sql).fetchall()
+        return time.process_time() - before, len(rows)
+
+
+def compare(rounds: int, label: str, ours: Callable[[], Run], peer: Callable[[], Run]) -> None:
+    turns = [(ours(), peer()) for _ in range(rounds)]
+    if len({results for turn in turns for _, results in turn}) != 1:
+        raise SystemExit(f"{label}: the numbers of results differ: {turns}")
+    our_seconds, peer_seconds = (statistics.median(seconds for seconds, _ in runs) for runs in zip(*turns, strict=True))
+    print(f"{label:<12} klog {our_seconds:6.2f} CPU s, peer {peer_seconds:6.2f}, ratio {peer_seconds / our_seconds:5.1f}", flush=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", help="a release build of klog")
-    parser.add_argument("--baseline", help="an earlier build, to compare with")
     parser.add_argument("--count", type=int, default=1_000_000, help="number of events (default: %(default)s)")
+    parser.add_argument("--rounds", type=int, default=3, help="runs of which the median counts (default: %(default)s)")
     args = parser.parse_args()
-    binaries = {"": args.binary} | ({", baseline": args.baseline} if args.baseline else {})
-    values = [value for _, value in events.generate(args.count)]
-    event_id = json.loads(values[args.count // 2])["event_id"]
+    row = partial(compare, args.rounds)
 
-    with broker(args.binary) as address:
-        produce = [args.binary, "produce", TOPIC, "-q", "-b", address]
-        subprocess.run(produce, input="\n".join(values), text=True, check=True, timeout=TIMEOUT_S)
-        commands = searches(binaries, address, event_id)
-        rounds = [{label: measure(command, event_id) for label, command in commands.items()} for _ in range(ROUNDS)]
+    with tempfile.TemporaryDirectory() as directory, broker(args.binary) as address:
+        path = Path(directory) / "events.jsonl"
+        generator = random.Random(1)
+        events = (event(number, generator) for number in range(args.count // REPEATS))
+        path.write_text("".join(json.dumps(value, separators=(",", ":")) + "\n" for value in events))
+        klog = partial(run, args.binary, "-q", "--no-headers", "-b", address)
+        for _ in range(REPEATS):
+            klog("produce", "events", "-l", str(path))
 
-    medians = {label: statistics.median(seconds[label] for seconds in rounds) for label in commands}
-    for label, seconds in medians.items():
-        print(f"{label:<26}{seconds:6.2f} CPU s{seconds / medians['--grep']:7.1f} times that of --grep")
+        table = f"read_json({[str(path)] * REPEATS}, maximum_sample_files = 1)"
+        for label, condition, sql in CONDITIONS:
+            search = partial(klog, "consume", "events", "-e", "--where", condition, "-f", "%o\\n")
+            row(label, search, partial(run_sql, f"SELECT id FROM {table} WHERE {sql}"))
+
+        count = partial(klog, "topic", "count", "events", "--by", ".value.user.address.city", "--sum", ".value.total")
+        row("grouped sum", count, partial(run_sql, f"SELECT user.address.city, count(*), sum(total) FROM {table} GROUP BY ALL"))
+
+        # jq is so slow that this row reads the file once.
+        mask = partial(klog, "consume", "events", "-c", str(args.count // REPEATS), "--jq", ".value | del(.user.email)")
+        row("del", mask, partial(run, "jq", "-c", "del(.user.email)", str(path)))
 
 
 if __name__ == "__main__":
