@@ -130,6 +130,10 @@ fn filter_on_values_keeps_the_tombstones_of_copied_keys() {
         assert_eq!(ok_words(&node, &format!("consume {target} -e -K = -Z"), ""), expected);
     }
 
+    // The filter fails on both tombstones, but only one is left out.
+    let skipping = run_words(&node, "topic copy t odd --where .value%2==1 --on-error skip", "");
+    assert!(skipping.stderr.contains("skipped 1 record "), "{skipping:?}");
+
     let resumable = "topic copy t c --txn id --where .value==1 --map .key|=ascii_upcase";
     ok_words(&node, resumable, "");
     ok_words(&node, "produce t -K = -Z", "other=\nb=\n");

@@ -197,11 +197,14 @@ impl Transform for RecordTransform<'_> {
             return Ok(Transformed::Replaced(Vec::new()));
         }
         let results = self.worker.map(record);
+        if record.value.is_none() && results.as_ref().is_ok_and(Vec::is_empty) {
+            let tombstones = self.map_dropped_tombstone(record)?;
+            if !tombstones.is_empty() {
+                return Ok(Transformed::Replaced(tombstones));
+            }
+        }
         self.filter.problem_counts.add(self.worker.problems());
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
-        if results.is_empty() && record.value.is_none() {
-            return self.map_dropped_tombstone(record).map(Transformed::Replaced);
-        }
         self.note_edits(record, &results);
 
         let mut is_unchanged = self.filter.pipeline.map.is_none() && !results.is_empty();
