@@ -385,7 +385,7 @@ impl RegistryClient {
                 path,
                 body,
                 authorization,
-                timeout: self.read_timeout.filter(|_| method == Method::GET),
+                timeout: if method == Method::GET { self.read_timeout } else { None },
             });
             response.map_err(|error| RegistryError::unreachable(self.url(), &error))
         };
