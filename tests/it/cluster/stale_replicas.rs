@@ -12,6 +12,7 @@ use klog::types::WallMs;
 
 use crate::support::assignment::create;
 use crate::support::blocking_producer::BlockingProducer;
+use crate::support::cli::without_age;
 use crate::support::http::get;
 use crate::support::in_process::{InProcessCluster, block, id};
 use crate::support::local_cluster::LocalCluster;
@@ -313,12 +314,13 @@ fn a_leader_whose_clock_jumps_ahead_deletes_nothing() {
     restart_node_3_with_skew(&cluster, 8);
     wait_for_leader(&cluster, "t", 3);
     wait_for_leader(&cluster, "__consumer_offsets", 3);
-    let committed = cluster.sandbox.run("group export g").assert_success().stdout;
+    let describe = || without_age(&cluster.sandbox.run("group describe g").assert_success().stdout);
+    let committed = describe();
     fs::write(skew_flag(&cluster), "").unwrap();
     wait_for_log(&cluster, 3, "clock_skew");
     wait_for_retention_on(&cluster, 3);
     assert_eq!(keys(&cluster,), ["kept"]);
-    assert_eq!(cluster.sandbox.run("group export g").assert_success().stdout, committed);
+    assert_eq!(describe(), committed);
     assert!(!cluster.sandbox.cluster("logs 1").stdout.contains("clock_skew"));
     fs::remove_file(skew_flag(&cluster)).unwrap();
     wait_for_log(&cluster, 3, "clock_corrected");

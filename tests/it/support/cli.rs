@@ -80,3 +80,16 @@ pub fn text(node: &Node, arguments: &[&str]) -> String {
 pub fn read_uncommitted(node: &Node, topic: &str) -> String {
     text(node, &["consume", topic, "-e", "--isolation", "uncommitted"])
 }
+
+/// Cuts each line before its tenth column. That is the age in `group describe`, which grows between
+/// two runs.
+pub fn without_age(output: &str) -> String {
+    let mut kept = String::new();
+    for line in output.split_inclusive('\n') {
+        match line.match_indices('\t').nth(8) {
+            Some((at, _)) => kept.extend([&line[..at], "\n"]),
+            None => kept.push_str(line),
+        }
+    }
+    kept
+}

@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::support::blocking_producer::BlockingProducer;
-use crate::support::cli::{check, klog, ok};
+use crate::support::cli::{check, klog, ok, without_age};
 use crate::support::http::{get, http_address};
 use crate::support::in_process::InProcessCluster;
 use crate::support::local_cluster::LocalCluster;
@@ -67,11 +67,11 @@ fn add_internal_topics(cluster: &LocalCluster, outputs: &mut Outputs) {
         cluster.sandbox.run(&format!("group reset g -t t --to {to} -y")).assert_success();
     }
     outputs.push(output_of(cluster, "consume x -e"));
-    outputs.push(output_of(cluster, "group export g"));
+    outputs.push(output_of(cluster, "group describe g"));
 }
 
 fn output_of(cluster: &LocalCluster, words: &'static str) -> (&'static str, String) {
-    (words, cluster.sandbox.run(words).assert_success().stdout)
+    (words, without_age(&cluster.sandbox.run(words).assert_success().stdout))
 }
 
 fn segment(cluster: &LocalCluster, node: i32, nth: usize) -> PathBuf {
@@ -123,7 +123,7 @@ fn recovers(cluster: &LocalCluster, outputs: &Outputs, path: &Path, what: &str) 
         for (words, expected) in outputs {
             let output =
                 cluster.sandbox.command(&words.split(' ').collect::<Vec<_>>()).output().unwrap();
-            let is_same = output.stdout == expected.as_bytes();
+            let is_same = without_age(&String::from_utf8_lossy(&output.stdout)) == *expected;
             // A group is also described while the end offset of its partition is unknown.
             assert!(
                 is_same || !output.status.success() || words.starts_with("group"),
