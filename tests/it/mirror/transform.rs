@@ -1,10 +1,15 @@
 //! `klog topic copy` with `--map`, `--to` and `--follow`.
 
 use std::fs::{self, File};
+use std::thread;
+use std::time::Duration;
 
+use klog::internal::protocol::api::ApiKey;
 use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 
 use crate::support::cli::{lines, ok_words, run_words, topic_config};
+use crate::support::proxy::ProxiedNode;
 use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::system::KillOnDrop;
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -115,6 +120,37 @@ fn keys_from_two_partitions_do_not_merge_in_a_compacted_target() {
 }
 
 #[test]
+fn edited_key_does_not_merge_with_an_unedited_one_in_a_compacted_target() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 2 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -p 0 -K =", "A=1\nb=2\n");
+    ok_words(&node, "produce t -p 1 -K =", "a=3\nb=4\n");
+    for (target, edit) in [("lower", r#"sub("A";"a")"#), ("upper", r#"sub("a";"A")"#)] {
+        run_words(&node, &format!("topic copy t {target} --map .key|={edit}"), "")
+            .assert_failure(1, &["has a key in partitions", "--allow-loss"]);
+    }
+    // The key that is in both partitions stays in them.
+    ok_words(&node, r#"topic copy t c --map .key|=sub("A";"x")"#, "");
+    assert_eq!(ok_words(&node, "consume c -e -p 1 --key b", ""), "4\n");
+}
+
+#[test]
+fn resumed_copy_refuses_another_value_of_a_variable_in_a_condition() {
+    let node = Node::start();
+    let sandbox = Sandbox::new();
+    ok_words(&node, "produce t -K =", "a=1\nb=2\n");
+    let copy = |key: &str| {
+        let mut command = sandbox.command(&["topic", "copy", "t", "c", "--txn", "id"]);
+        command.args(["--where", ".key == env.KEY", "-b", node.address()]).env("KEY", key);
+        CommandOutput::from_output(&command.output().unwrap())
+    };
+    copy("a").assert_success();
+    copy("b").assert_failure(1, &["different filter or expression"]);
+    copy("a").assert_success();
+    until_holds(&node, "c", "1\n");
+}
+
+#[test]
 fn filter_on_values_keeps_the_tombstones_of_copied_keys() {
     let node = Node::start();
     ok_words(&node, "topic create t shared -p 1 -c cleanup.policy=compact", "");
@@ -219,6 +255,53 @@ fn schemas_get_the_ids_of_the_target_in_the_order_of_their_versions() {
     from.ok(&format!("topic copy t kept {} --keep-schema-ids", to.as_target()), "");
     let hex = "-e -f %s{hex}";
     assert_eq!(to.ok(&format!("consume kept {hex}"), ""), from.ok(&format!("consume t {hex}"), ""));
+}
+
+#[test]
+fn profiles_give_each_side_its_registry_for_json_schema() {
+    let from = Side::start();
+    let to = Side::start();
+    to.ok(&format!("schema register other {}", to.file("long.avsc", "\"long\"")), "");
+    let schema = r#"{"type":"object","properties":{"email":{"type":"string"}}}"#;
+    let record = "{\"email\":\"secret\",\"n\":12345678901234567890}\n";
+    from.ok(&format!("produce t --value-schema {}", from.file("user.json", schema)), record);
+    let sandbox = Sandbox::new();
+    for (name, side) in [("old", &from), ("new", &to)] {
+        let flags = format!("-b {} -X schema.registry.url={}", side.node.address(), side.url());
+        sandbox.run(&format!("profile set {name} {flags}")).assert_success();
+    }
+    let copy = |words: &str| sandbox.run(&format!("topic copy t {words} --profile old --to new"));
+
+    copy("t").assert_success();
+    assert_eq!(to.ok("consume t -e", ""), record);
+    assert!(to.ok("consume t -e -f %s{hex}", "").starts_with("0000000002"));
+    copy("masked --map .value.email=\"x\"").assert_success();
+    assert_eq!(to.ok("consume masked -e", ""), record.replace("secret", "x"));
+    let failed = copy("unfit --map .value.email|=[.]").assert_failure(1, &["expected string"]);
+    assert!(!failed.stderr.contains("secret"), "{failed:?}");
+}
+
+#[test]
+fn schema_id_in_a_header_is_translated_there() {
+    let from = Side::start();
+    let to = Side::start();
+    to.ok(&format!("schema register other {}", to.file("long.avsc", "\"long\"")), "");
+    from.ok(&format!("schema register t-value {}", from.file("user.avsc", USER)), "");
+    let headers = |id: &str| json!([{ "name": "__value_schema_id", "value": id }]);
+    let record = json!({ "value": "\x02a", "headers": headers("\0\0\0\0\x01") });
+    ok_words(&from.node, "produce t -J", &format!("{record}\n"));
+
+    for (target, flags, value) in [
+        ("plain", "-q", "\x02a"),
+        ("masked", "--map .value.email=\"x\"", "\x02x"),
+        ("bare", "--map .headers=[]", "\x02a"),
+    ] {
+        from.ok(&format!("topic copy t {target} {} {flags}", to.as_target()), "");
+        let stored = ok_words(&to.node, &format!("consume {target} -e -J"), "");
+        let stored: Value = serde_json::from_str(&stored).unwrap();
+        assert_eq!(stored["value"], value, "{target}");
+        assert_eq!(stored["headers"], headers("\0\0\0\0\x02"), "{target}");
+    }
 }
 
 #[test]
@@ -378,4 +461,28 @@ fn unchanged_batches_are_not_compressed_again() {
     // The producer splits a batch that the target rejects.
     ok_words(&from, "topic copy t small -c max.message.bytes=4000", "");
     until_holds(&from, "small", &lines(1..=5000));
+}
+
+/// Each reused batch takes a request, so a whole fetch of them could outlast a transaction.
+#[test]
+fn small_batches_of_one_fetch_are_merged_once_the_target_is_slow() {
+    let from = Node::start();
+    let to = ProxiedNode::start();
+    // Each record is one batch.
+    let records = String::from_iter((0..200).map(|n| format!("{n:016000}\n")));
+    ok_words(&from, "produce t -X compression.type=gzip -X batch.size=16384", &records);
+    // The target counts as slow after two seconds.
+    to.before(ApiKey::Produce, |_, _| thread::sleep(Duration::from_secs(3)));
+    ok_words(&from, &format!("topic copy t t --to {}", to.address), "");
+    assert!(ok_words(&to.node, "consume t -e", "") == records);
+
+    let segment = fs::read(to.node.data().join("t-0/00000000000000000000.log")).unwrap();
+    let field = |at: usize| u32::from_be_bytes(segment[at..at + 4].try_into().unwrap());
+    let mut position = 0;
+    let mut counts = Vec::new();
+    while counts.iter().sum::<u32>() < 200 {
+        counts.push(field(position + 57));
+        position += 12 + field(position + 8) as usize;
+    }
+    assert!(counts[0] == 1 && counts.len() < 100, "{counts:?}");
 }

@@ -43,6 +43,8 @@ pub struct CopyParams<'a> {
     pub filter_hash: Option<u64>,
     /// Whether the keys of records may be edited.
     pub edits_keys: bool,
+    /// Whether an edited key may equal the key of a record that keeps its own.
+    pub merges_keys: bool,
     /// False if only the target topic is to be created.
     pub copies_records: bool,
     /// Whether to continue past the current end of the source.
@@ -329,7 +331,7 @@ impl<'a> CopyPlan<'a> {
         }
         let may_merge = (!keeps_partitions || edits_keys) && (source_count > 1 || follows);
         if may_merge && self.protects_compacted_target(copier)? {
-            copier.split_keys = Some(SplitKeyCheck::default());
+            copier.split_keys = Some(SplitKeyCheck::new(self.params.merges_keys));
         }
         let route = Route { to: to.clone(), keeps_partitions };
         Ok(copier.add_routes(&BTreeMap::from([(from.clone(), route)]))?)

@@ -217,7 +217,12 @@ impl FetchWriter<'_, '_> {
                 writer.push_compressed(&records, partition, tag)
             })
             .map_err(Stop::Failed)?;
-        if is_reused { Ok(()) } else { self.push_first(batch, held_count) }
+        if !is_reused {
+            return self.push_first(batch, held_count);
+        }
+        // One fetch can hold more small batches than a distant target accepts before the
+        // transaction or the delivery times out, so its speed must be known earlier.
+        self.burst.flush_if_full(self.producer, self.stall).map_err(Stop::Failed)
     }
 
     fn is_worth_reusing(&self, records: &CompressedRecords<'_>) -> bool {
@@ -302,9 +307,9 @@ impl FetchWriter<'_, '_> {
         }
 
         if let Some(split_keys) = self.split_keys.as_mut()
-            && let (Some(key), None) = (new.key, new.partition)
+            && let Some(key) = new.key
         {
-            split_keys.check(tp, key).map_err(Stop::Failed)?;
+            split_keys.check(tp, key, new.partition.is_none()).map_err(Stop::Failed)?;
         }
 
         if let Some(schema_ids) = self.schema_ids.as_mut() {

@@ -12,6 +12,7 @@ use std::time::Instant;
 use klog::client::ClientError;
 use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::internal::tools::copy::{Copier, CopyOutcome, Transform};
+use klog::internal::tools::read::pipeline::Map;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::TopicName;
 use serde_json::json;
@@ -108,6 +109,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         range: filter.range,
         filter_hash: filter.hash,
         edits_keys: filter.pipeline.map.is_some() || registries.are_different(),
+        merges_keys: filter.pipeline.map.as_ref().is_some_and(Map::names_key),
         copies_records: !args.no_records,
         follows: args.follow,
         allows_loss: args.safety.allow_loss,

@@ -132,6 +132,12 @@ fn excludes_tombstones(args: &FilterArgs) -> bool {
         || args.jq.as_ref().is_some_and(|code| test.is_match(code))
 }
 
+/// Returns the values of the environment variables that an expression names.
+pub fn variables_in(code: &str) -> Vec<Option<String>> {
+    let reference = Regex::new(r#"(?:^|[^.\w$])(?:env|\$ENV)(?:\.|\.?\[)"?(\w+)"#).expect("valid");
+    reference.captures_iter(code).map(|found| std::env::var(&found[1]).ok()).collect()
+}
+
 /// Checkpoints store the result, so it must stay the same in later releases.
 fn hash(args: &FilterArgs, range: OffsetRange, map: Option<&[Option<&str>]>) -> Option<u64> {
     let PipelineArgs { grep, deserializer, .. } = &args.pipeline;
@@ -155,6 +161,9 @@ fn hash(args: &FilterArgs, range: OffsetRange, map: Option<&[Option<&str>]>) -> 
     if !filters.is_empty() || map.is_some() {
         parts.push(json!([filters, map]));
     }
+    // With other values, the same conditions select other records.
+    let conditions = filters.iter().filter(|(flag, _)| *flag == "--where");
+    parts.extend(conditions.flat_map(|(_, code)| variables_in(code)).map(|value| json!(value)));
     Some(SipHasher::new().hash(json!(parts).to_string().as_bytes()))
 }
 

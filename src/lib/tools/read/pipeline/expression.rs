@@ -41,6 +41,11 @@ impl Expression {
         self.needs
     }
 
+    /// Returns whether the text of the expression names this member of the record.
+    pub(super) fn names(&self, member: &str) -> bool {
+        self.filter.names(member)
+    }
+
     /// Returns what must be decoded for [`Expression::holds`].
     pub fn condition_needs(&self) -> Needs {
         self.condition_needs

@@ -42,6 +42,11 @@ impl Map {
         Ok(Map { expression, key_schema: None, value_schema: None })
     }
 
+    /// Returns whether the expression names the key, as one does that edits only some keys.
+    pub fn names_key(&self) -> bool {
+        self.expression.names("key") || self.expression.names("key_b64")
+    }
+
     pub(super) fn needs(&self) -> Needs {
         let need = |is_converted| if is_converted { Need::Parsed } else { Need::Unused };
         let converted = Needs {

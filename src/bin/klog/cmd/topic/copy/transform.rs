@@ -10,12 +10,11 @@ use klog::internal::tools::copy::{Transform, Transformed};
 use klog::internal::tools::read::pipeline::{Map, Worker};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
-use regex::Regex;
 
 use super::args::CopyArgs;
 use super::deletions::Deletions;
 use crate::cmd::serializer::{SchemaOptions, serializer};
-use crate::cmd::topic::filter::Filter;
+use crate::cmd::topic::filter::{Filter, variables_in};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
@@ -265,10 +264,4 @@ fn is_same(record: &RecordView<'_>, result: &InputRecord<'_>) -> bool {
         && result.value.as_deref() == record.value
         && result.timestamp.is_none_or(|ms| ms == record.timestamp)
         && headers.eq(result.headers.iter().map(|(name, value)| (&name[..], value.as_deref())))
-}
-
-/// Returns the values of the environment variables that an expression names.
-fn variables_in(code: &str) -> Vec<Option<String>> {
-    let reference = Regex::new(r#"(?:^|[^.\w$])(?:env|\$ENV)(?:\.|\.?\[)"?(\w+)"#).expect("valid");
-    reference.captures_iter(code).map(|found| std::env::var(&found[1]).ok()).collect()
 }
