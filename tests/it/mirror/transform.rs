@@ -1,7 +1,6 @@
 //! `klog topic copy` with `--map`, `--to` and `--follow`.
 
 use std::fs::{self, File};
-use std::thread;
 use std::time::Duration;
 
 use klog::internal::protocol::api::ApiKey;
@@ -12,7 +11,7 @@ use crate::support::cli::{lines, ok_words, run_words, topic_config};
 use crate::support::proxy::ProxiedNode;
 use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::system::KillOnDrop;
-use crate::support::{Node, TEST_TIMEOUT, until};
+use crate::support::{Node, TEST_TIMEOUT, inject_latency, until};
 
 const USER: &str = r#"{"type":"record","name":"User","fields":[{"name":"email","type":"string"}]}"#;
 
@@ -472,7 +471,7 @@ fn small_batches_of_one_fetch_are_merged_once_the_target_is_slow() {
     let records = String::from_iter((0..200).map(|n| format!("{n:016000}\n")));
     ok_words(&from, "produce t -X compression.type=gzip -X batch.size=16384", &records);
     // The target counts as slow after two seconds.
-    to.before(ApiKey::Produce, |_, _| thread::sleep(Duration::from_secs(3)));
+    to.before(ApiKey::Produce, |_, _| inject_latency(Duration::from_secs(3)));
     ok_words(&from, &format!("topic copy t t --to {}", to.address), "");
     assert!(ok_words(&to.node, "consume t -e", "") == records);
 
