@@ -272,10 +272,10 @@ fn profiles_give_each_side_its_registry_for_json_schema() {
     let copy = |words: &str| sandbox.run(&format!("topic copy t {words} --profile old --to new"));
 
     copy("t").assert_success();
-    assert_eq!(to.ok("consume t -e", ""), record);
-    assert!(to.ok("consume t -e -f %s{hex}", "").starts_with("0000000002"));
+    let stored = format!("\0\0\0\0\x02{record}");
+    assert_eq!(to.ok("consume t -e", ""), stored);
     copy("masked --map .value.email=\"x\"").assert_success();
-    assert_eq!(to.ok("consume masked -e", ""), record.replace("secret", "x"));
+    assert_eq!(to.ok("consume masked -e", ""), stored.replace("secret", "x"));
     let failed = copy("unfit --map .value.email|=[.]").assert_failure(1, &["expected string"]);
     assert!(!failed.stderr.contains("secret"), "{failed:?}");
 }
