@@ -109,10 +109,19 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l acks -d 'Required 
 1\t''
 all\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -s l -l lines -d 'Read from these files (- for stdin)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l follow -d 'Ship the lines of growing files exactly once' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l multiline -d 'Start a record only at a line that matches REGEX' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l whole -d 'Send each file as one record' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l input -d 'Read values from json, csv or tsv' -r -f -a "json\t''
 csv\t''
 tsv\t''"
+complete -c klog -n "__fish_klog_using_subcommand produce" -l columns -d 'Column names of CSV or TSV without a header' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l encoding -d 'Encoding of the input [default: utf-8]' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l count -d 'Stop after N records' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l seed -d 'With --generate, make the same records each time' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l keys -d 'With --generate, use N different keys' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l speed -d 'Replay with the gaps between the timestamps' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l map -d 'Edit each record with a jq expression' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l key-field -d 'With --input, take the key from this field' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp-field -d 'With --input, take the timestamp from this field' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l header-field -d 'With --input, copy this field to a header (repeatable)' -r
@@ -121,9 +130,9 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l key-schema -d 'Enc
 complete -c klog -n "__fish_klog_using_subcommand produce" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l decimal-mark -d 'Decimal mark of CSV numbers: point or comma' -r -f -a "point\t''
 comma\t''"
-complete -c klog -n "__fish_klog_using_subcommand produce" -l date-order -d 'Order of CSV dates such as 2/3/2026: dmy or mdy' -r -f -a "dmy\t''
+complete -c klog -n "__fish_klog_using_subcommand produce" -l date-order -d 'Order of dates such as 2/3/2026: dmy or mdy' -r -f -a "dmy\t''
 mdy\t''"
-complete -c klog -n "__fish_klog_using_subcommand produce" -l time-zone -d 'Zone of CSV timestamps without a UTC offset' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l time-zone -d 'Zone of timestamps without a UTC offset' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s f -l format -d 'Parse the input with a format string' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp -d 'Timestamp for every record' -r
@@ -142,6 +151,9 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l address-map -d 'Re
 complete -c klog -n "__fish_klog_using_subcommand produce" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'Send empty values as null (tombstones)'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d 'Read records as printed by \'klog consume -J\''
+complete -c klog -n "__fish_klog_using_subcommand produce" -l generate -d 'Generate records from a schema or an example'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l retime -d 'Give each record the time at which it is sent'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l loop -d 'Repeat the files until interrupted'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-expired -d 'Write records that are past the retention'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-expired -d 'Set retention.ms=-1 if a record is past it'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-partitions -d 'Keep the input\'s partitions in a compacted topic'
@@ -172,6 +184,14 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s c -l count -d 'Exi
 complete -c klog -n "__fish_klog_using_subcommand consume" -l tail -d 'Start with the last N records across partitions' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l backlog -d 'Print what GROUP has not read yet, then exit' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l order -d '\'time\' merges partitions by timestamp' -r -f -a "time\t''"
+complete -c klog -n "__fish_klog_using_subcommand consume" -l where -d 'Only records for which a jq expression is true' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l key -d 'Only records with exactly this key' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l partitioner -d 'With --key, read only that key\'s partition' -r -f -a "murmur2\t''
+consistent\t''
+consistent_random\t''
+fnv1a\t''"
+complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l sample -d 'Only this share of the keys, e.g. 1%' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
 skip\t''
@@ -187,7 +207,6 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l value -d 'With -J,
 json\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -s K -l key-delimiter -d 'Print the key and DELIM before each value' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s D -l delimiter -d 'Record delimiter [default: \\n]' -r
-complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l isolation -d 'Isolation level [default: committed]' -r -f -a "committed\t''
 uncommitted\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l timeout -d 'Exit after this idle time, e.g. 10s' -r
@@ -204,6 +223,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l keep-group-configs
 complete -c klog -n "__fish_klog_using_subcommand consume" -l last-per-key -d 'Print the current value of each key, then exit'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s e -l exit -d 'Exit at the current end of the partitions'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s J -l json-lines -d 'Print each record as a line of JSON'
+complete -c klog -n "__fish_klog_using_subcommand consume" -l exact-cells -d 'With --output csv, write cells unchanged'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s Z -l null -d 'Print null keys and values (tombstones) as NULL'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l control -d 'Also print transaction markers (control records)'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l raw -d 'Do not decode internal topics and markers'
@@ -213,7 +233,19 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Pri
 complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s p -l partition -d 'Only this partition' -r
-complete -c klog -n "__fish_klog_using_subcommand browse" -s s -l deserializer -d 'Decode records: raw, hex, int64, … [default: auto]' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l where -d 'Only records for which a jq expression is true' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l key -d 'Only records with exactly this key' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l partitioner -d 'With --key, read only that key\'s partition' -r -f -a "murmur2\t''
+consistent\t''
+consistent_random\t''
+fnv1a\t''"
+complete -c klog -n "__fish_klog_using_subcommand browse" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l sample -d 'Only this share of the keys, e.g. 1%' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
+skip\t''
+raw\t''"
+complete -c klog -n "__fish_klog_using_subcommand browse" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l isolation -d 'Isolation level [default: committed]' -r -f -a "committed\t''
 uncommitted\t''"
@@ -229,33 +261,35 @@ complete -c klog -n "__fish_klog_using_subcommand browse" -l no-headers -d 'Omit
 complete -c klog -n "__fish_klog_using_subcommand browse" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "create" -d 'Create topics'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "list" -d 'List topics with record counts and sizes'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "describe" -d 'Show partitions, leaders, replicas, ISR, offsets and configs'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "delete" -d 'Delete topics and all their records'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "config" -d 'Show and change topic configs'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "grow" -d 'Add partitions to a topic'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "replicas" -d 'Change the replication factor or reassign partitions'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "trim" -d 'Delete the records before an offset or time'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "offsets" -d 'Show start and end offsets, or look up offsets by time'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "apply" -d 'Create or update topics to match a YAML file'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "copy" -d 'Copy a topic\'s configs and records to another topic'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "redrive" -d 'Send dead letters back to their original topics'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "wait" -d 'Wait until a topic has a number of records'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "compact" -d 'Compact a topic now, on a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply copy redrive wait compact expire" -f -a "expire" -d 'Apply retention now, on a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "create" -d 'Create topics'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "list" -d 'List topics with record counts and sizes'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "describe" -d 'Show partitions, leaders, replicas, ISR, offsets and configs'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "delete" -d 'Delete topics and all their records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "config" -d 'Show and change topic configs'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "grow" -d 'Add partitions to a topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "replicas" -d 'Change the replication factor or reassign partitions'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "trim" -d 'Delete the records before an offset or time'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "offsets" -d 'Show start and end offsets, or look up offsets by time'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "apply" -d 'Create or update topics to match a YAML file'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "count" -d 'Count records exactly, by field or over time'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "copy" -d 'Copy or transform a topic, also to another cluster'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "diff" -d 'Compare the records of two topics'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "redrive" -d 'Send dead letters back to their original topics'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "wait" -d 'Wait until a topic has a number of records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "compact" -d 'Compact a topic now, on a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "expire" -d 'Apply retention now, on a local cluster'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s p -l partitions -d 'Number of partitions' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s r -l replicas -d 'Replication factor' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s c -l config -d 'Set a topic config (repeatable)' -r
@@ -425,19 +459,80 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l by -d 'Group by a jq expression (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l every -d 'Group by time, e.g. 15m, 1h, 1d, 1w or 1mo' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l sum -d 'Add up a number exactly (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l min -d 'Show the smallest number' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l max -d 'Show the largest number' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l avg -d 'Show the mean of a number' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l top -d 'Show only the N largest groups' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l sort -d 'Rank groups by this column [default: records]' -r -f -a "records\t''
+bytes\t''
+tombstones\t''
+sum\t''
+min\t''
+max\t''
+avg\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l where -d 'Only records for which a jq expression is true' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l key -d 'Only records with exactly this key' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l partitioner -d 'With --key, read only that key\'s partition' -r -f -a "murmur2\t''
+consistent\t''
+consistent_random\t''
+fnv1a\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l sample -d 'Only this share of the keys, e.g. 1%' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
+skip\t''
+raw\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l jq -d 'Same as --where' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l output -d 'Print text (default), csv or json' -r -f -a "text\t''
+csv\t''
+json\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l max-memory -d 'Memory for groups or keys, in MiB [default: 1024]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l timeout -d 'Wait for open transactions [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l exact-cells -d 'With --output csv, write cells unchanged'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to -d 'Copy to this profile, local cluster or brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l map -d 'Edit each record with a jq expression' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l value-schema -d 'Encode values with this schema' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l key-schema -d 'Encode keys with this schema' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l txn -d 'Copy exactly once with this transactional ID' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s p -l partitions -d 'Number of partitions [default: same as the source]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s r -l replicas -d 'Replication factor [default: same as the source]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s c -l config -d 'Override a config on the target (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l txn -d 'Copy exactly once with this transactional ID' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to-registry -d 'Schema registry of the target' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l where -d 'Only records for which a jq expression is true' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l key -d 'Only records with exactly this key' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l partitioner -d 'With --key, read only that key\'s partition' -r -f -a "murmur2\t''
+consistent\t''
+consistent_random\t''
+fnv1a\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l jq -d 'Select the records for which EXPR is true' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s s -l deserializer -d 'Decode records for --grep and --jq' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l sample -d 'Only this share of the keys, e.g. 1%' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
 skip\t''
 raw\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry for -s' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l jq -d 'Same as --where' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -446,25 +541,58 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l follow -d 'Keep copying new records'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l dry-run -d 'Show a few records before and after'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-records -d 'Create the target without copying records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l append -d 'Append to an existing target topic'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l keep-schema-ids -d 'Leave schema ids as they are in the source'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l allow-loss -d 'Copy even if the target would lose records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l to -d 'Read B from this profile, local cluster or brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l ignore -d 'Leave out timestamps or headers (repeatable)' -r -f -a "timestamps\t''
+headers\t''"
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s o -l offset -d 'Only records from @TIME, or in @TIME:@TIME' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l show -d 'Show this many differences [default: 10]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l to-registry -d 'Schema registry of B\'s cluster' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l max-memory -d 'Memory for groups or keys, in MiB [default: 1024]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l timeout -d 'Wait for open transactions [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l by-key -d 'Compare the current value of each key'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l raw -d 'Compare stored bytes, without decoding schemas'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l to -d 'Target topic [default: each record\'s original]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s o -l offset -d 'Start offset, @TIME or range [default: start]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l where -d 'Only records for which a jq expression is true' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l key -d 'Only records with exactly this key' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l partitioner -d 'With --key, read only that key\'s partition' -r -f -a "murmur2\t''
+consistent\t''
+consistent_random\t''
+fnv1a\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l jq -d 'Select the records for which EXPR is true' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s s -l deserializer -d 'Decode records for --grep and --jq' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l sample -d 'Only this share of the keys, e.g. 1%' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
 skip\t''
 raw\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l registry -d 'Schema registry for -s' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l jq -d 'Same as --where' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -1423,9 +1551,10 @@ complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print o
 complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand console" -l listen -d 'Listen address [default: 127.0.0.1:8080]' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l session-timeout -d 'Sign users out after this time [default: 8h]' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l public-url -d 'URL at which a proxy serves the console' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l tls-cert -d 'Serve HTTPS with this certificate' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l tls-key -d 'PEM private key, if it is not in the --tls-cert file' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l tls-key -d 'PEM private key, if not in the --tls-cert file' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -1435,6 +1564,7 @@ complete -c klog -n "__fish_klog_using_subcommand console" -l proxy -d 'Connect 
 complete -c klog -n "__fish_klog_using_subcommand console" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand console" -l read-only -d 'Reject all changes'
+complete -c klog -n "__fish_klog_using_subcommand console" -l login -d 'Let each person sign in as their Kafka user'
 complete -c klog -n "__fish_klog_using_subcommand console" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand console" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand console" -s q -l quiet -d 'Print only data and errors'
