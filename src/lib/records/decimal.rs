@@ -88,6 +88,19 @@ impl Decimal {
     /// Adds a number. The sum has as many decimal places as the operand with the most.
     #[inline]
     pub fn add(&mut self, other: &Decimal) {
+        if self.scale == other.scale
+            && let (Units::Small(units), Units::Small(added)) = (&mut self.units, &other.units)
+            && let Some(sum) = units.checked_add(*added)
+        {
+            *units = sum;
+            return;
+        }
+        self.add_any(other);
+    }
+
+    /// Is not inlined, so that the usual case of [`Decimal::add`] can be.
+    #[inline(never)]
+    fn add_any(&mut self, other: &Decimal) {
         let scale = self.scale.max(other.scale);
         let operands = self.small_at(scale).zip(other.small_at(scale));
         *self = match operands.and_then(|(a, b)| a.checked_add(b)) {

@@ -163,6 +163,9 @@ fn many_groups_are_exact_or_fail() {
     assert_eq!(rows(&node, "--by .value --sum .value --top 2"), ["39999 2 79998", "1 1 1"]);
     let json = count(&node, "--by .value --sum .value --top 1 --json").json();
     assert_eq!(json!([json["groups_count"], json["sum"][".value"]]), json!([40_000, 800_059_999]));
+    // So many groups that each thread empties its table, and then meets the same keys again.
+    let repeated = rows(&node, "--by (.value%30000),(.value%30000+30000) --sum .value --top 2");
+    assert_eq!(repeated, ["9999 3 89997", "39999 3 89997"]);
     let failed = count(&node, "--by .value --max-memory 1").assert_failure(1, &["too many groups"]);
     assert_eq!(failed.stdout, "");
 }

@@ -146,7 +146,7 @@ impl<'a> Counter<'a> {
                 self.key.extend_from_slice(&parts[ranges[index].clone()]);
             }
             self.groups.add(&self.key, totals);
-            if self.groups.memory_bytes > TABLE_BYTES_MAX {
+            if self.groups.memory_bytes() > TABLE_BYTES_MAX {
                 self.count.absorb(&mut self.groups)?;
             }
         }

@@ -5,6 +5,8 @@
 
 use std::cmp::Ordering;
 
+use bytes::Bytes;
+
 use super::{CountParams, Totals};
 use crate::records::canonical_json;
 use crate::records::decimal::Decimal;
@@ -29,7 +31,7 @@ const JSON: u8 = 5;
 /// The records that have the same period and the same results of [`CountParams::by`].
 #[derive(Debug)]
 pub struct Group {
-    pub(super) key: Box<[u8]>,
+    pub(super) key: Bytes,
     /// The totals of these records.
     pub totals: Totals,
 }

@@ -5,14 +5,16 @@
 
 mod counter;
 mod group;
+mod table;
 mod totals;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 pub use counter::Counter;
 pub use group::{Group, Rank};
+use table::GroupTable;
 pub use totals::{Function, Totals};
 
 use super::pipeline::{Expression, Pipeline};
@@ -61,13 +63,6 @@ pub struct Counted {
     pub groups: Vec<Group>,
 }
 
-/// The totals for each key of a [`Group`].
-#[derive(Default)]
-struct GroupTable {
-    totals: HashMap<Box<[u8]>, Totals, foldhash::fast::RandomState>,
-    memory_bytes: usize,
-}
-
 impl<'a> Count<'a> {
     /// Starts a count.
     pub fn new(params: &'a CountParams) -> Count<'a> {
@@ -81,26 +76,25 @@ impl<'a> Count<'a> {
             totals.merge(&counter.finish()?);
         }
         let mut table = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
-        let entries = std::mem::take(&mut table.totals).into_iter();
-        Ok(Counted { totals, groups: entries.map(|(key, totals)| Group { key, totals }).collect() })
+        Ok(Counted { totals, groups: std::mem::take(&mut *table).into_groups() })
     }
 
     /// Moves a counter's groups to the shared table.
     fn absorb(&self, table: &mut GroupTable) -> Result<(), ToolError> {
         let mut shared = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
-        table.memory_bytes = 0;
-        for (key, totals) in table.totals.drain() {
-            shared.add(&key, &totals);
-            if shared.memory_bytes > self.params.memory_bytes_max {
+        for (key, totals) in table.iter() {
+            shared.add(key, totals);
+            if shared.memory_bytes() > self.params.memory_bytes_max {
                 let message = format!(
                     "too many groups: the first {} need more than {} MiB",
-                    shared.totals.len(),
+                    shared.groups_count(),
                     self.params.memory_bytes_max >> 20
                 );
                 return Err(ToolError::new(ToolErrorKind::LimitExceeded, message)
                     .hint("raise --max-memory, or count fewer records with -o or --where"));
             }
         }
+        table.clear();
         Ok(())
     }
 }
@@ -137,18 +131,5 @@ impl Counted {
             time_ms = end;
         }
         Ok(empty)
-    }
-}
-
-impl GroupTable {
-    #[inline]
-    fn add(&mut self, key: &[u8], totals: &Totals) {
-        if let Some(known) = self.totals.get_mut(key) {
-            known.merge(totals);
-            return;
-        }
-        // A hash table is about half full.
-        self.memory_bytes += 2 * size_of::<Group>() + key.len() + totals.heap_bytes();
-        self.totals.insert(key.into(), totals.clone());
     }
 }
