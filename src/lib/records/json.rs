@@ -43,11 +43,13 @@ pub(super) struct Scanner<'a> {
     pub at: usize,
     /// Whether there was whitespace between tokens.
     pub has_whitespace: bool,
+    /// Whether a string had an escape sequence.
+    pub has_escapes: bool,
 }
 
 impl<'a> Scanner<'a> {
     pub fn new(input: &'a [u8]) -> Scanner<'a> {
-        Scanner { input, at: 0, has_whitespace: false }
+        Scanner { input, at: 0, has_whitespace: false, has_escapes: false }
     }
 
     /// Returns the text of the next value. A number at the end of the input counts as complete.
@@ -61,10 +63,15 @@ impl<'a> Scanner<'a> {
     /// Moves past a member's name and colon, and returns the position of the quoted name.
     #[inline(always)]
     fn member_name(&mut self) -> Result<Range<usize>, SyntaxError> {
-        self.next_token()?;
+        if self.peek()? != b'"' {
+            self.next_token()?;
+        }
         let start = self.at;
         self.skip_string()?;
         let name = start..self.at;
+        if self.accept(|byte| byte == b':') {
+            return Ok(name);
+        }
         self.next_token()?;
         self.require("a colon", |byte| byte == b':')?;
         Ok(name)
@@ -204,12 +211,16 @@ impl<'a> Scanner<'a> {
         let mut scanner = *self;
         let result = scanner.skip_escaped_string();
         self.at = scanner.at;
+        self.has_escapes = true;
         result
     }
 
     #[inline(always)]
     fn skip_unescaped(&mut self) {
-        while let Some(word) = self.input.get(self.at..self.at + 8).and_then(<[u8]>::first_chunk) {
+        const SHORT_STRING_WORDS: usize = 4;
+        for _ in 0..SHORT_STRING_WORDS {
+            let word = self.input.get(self.at..self.at + 8).and_then(<[u8]>::first_chunk);
+            let Some(word) = word else { break };
             let found = special_bytes(u64::from_le_bytes(*word));
             if found != 0 {
                 self.at += found.trailing_zeros() as usize / 8;
@@ -217,7 +228,7 @@ impl<'a> Scanner<'a> {
             }
             self.at += 8;
         }
-        self.at += unescaped_len(&self.input[self.at..]);
+        self.at += long_unescaped_len(&self.input[self.at..]);
     }
 
     /// Moves past the rest of a string, from its first escape sequence.
@@ -279,16 +290,37 @@ pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
     len_before(bytes, special_bytes)
 }
 
+/// Like [`unescaped_len`], but faster if the result is large.
+#[inline(never)]
+fn long_unescaped_len(bytes: &[u8]) -> usize {
+    const BLOCK_LEN: usize = 32;
+    let is_special = |byte: u8| (byte < b' ') | (byte == b'"') | (byte == b'\\');
+    // Without an early exit, the compiler tests a block with vector instructions.
+    let is_plain =
+        |block: &&[u8; BLOCK_LEN]| !block.iter().fold(false, |any, byte| any | is_special(*byte));
+    let len = bytes.as_chunks().0.iter().take_while(is_plain).count() * BLOCK_LEN;
+    len + unescaped_len(&bytes[len..])
+}
+
 /// Flipping one bit turns the quote into the space, right above the control characters.
 #[inline(always)]
 fn special_bytes(word: u64) -> u64 {
     bytes_below(word ^ splat(b'"' ^ b' '), b' ' + 1) | bytes_below(word ^ splat(b'\\'), 1)
 }
 
+/// Like [`str::from_utf8`], but long input is validated with vector instructions.
+#[inline]
+pub(super) fn as_utf8(bytes: &[u8]) -> Option<&str> {
+    match encoding_rs::UTF_8.decode_without_bom_handling_and_without_replacement(bytes)? {
+        Cow::Borrowed(text) => Some(text),
+        Cow::Owned(_) => str::from_utf8(bytes).ok(),
+    }
+}
+
 /// Returns whether `bytes` is exactly one JSON value in UTF-8.
 pub fn is_valid(bytes: &[u8]) -> bool {
     let mut scanner = Scanner::new(bytes);
-    scanner.value().is_ok() && scanner.is_at_end() && str::from_utf8(bytes).is_ok()
+    scanner.value().is_ok() && scanner.is_at_end() && as_utf8(bytes).is_some()
 }
 
 /// Splits valid JSON into scalars and single punctuation or whitespace bytes.
@@ -430,6 +462,19 @@ mod tests {
                     write_compact(&mut compact, &text);
                     assert_eq!(serde_json::from_slice(&compact).ok(), Some(value));
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn agrees_with_serde_json_at_each_position_of_a_long_string() {
+        let sample = format!("\"{}\"", "x".repeat(110));
+        for at in 0..sample.len() {
+            for byte in 0..=u8::MAX {
+                let mut text = sample.as_bytes().to_vec();
+                text[at] = byte;
+                let expected = serde_json::from_slice::<&RawValue>(&text).is_ok();
+                assert_eq!(is_valid(&text), expected, "{}", text.escape_ascii());
             }
         }
     }

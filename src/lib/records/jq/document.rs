@@ -1,5 +1,6 @@
 //! An index of JSON text, from which values are built only when an expression reads them.
 
+use std::cell::Cell;
 use std::ops::Range;
 
 use super::text::Text;
@@ -9,7 +10,7 @@ use crate::records::json::{self, Observer, Scanner, SyntaxError};
 pub(super) struct Document<'a> {
     text: &'a str,
     /// One for each value, in the order of the text.
-    entries: Vec<Entry>,
+    entries: Entries,
     depth: usize,
     has_escapes: bool,
 }
@@ -25,6 +26,31 @@ struct Entry {
     next: u32,
 }
 
+/// A list whose memory the thread reuses for its next document.
+struct Entries(Vec<Entry>);
+
+thread_local! {
+    static SPARE_ENTRIES: Cell<Vec<Entry>> = const { Cell::new(Vec::new()) };
+}
+
+impl Entries {
+    /// A thread does not keep the memory of a larger list.
+    const SPARE_CAPACITY_MAX: usize = 4096;
+
+    fn new() -> Entries {
+        Entries(SPARE_ENTRIES.take())
+    }
+}
+
+impl Drop for Entries {
+    fn drop(&mut self) {
+        if self.0.capacity() <= Entries::SPARE_CAPACITY_MAX {
+            self.0.clear();
+            SPARE_ENTRIES.set(std::mem::take(&mut self.0));
+        }
+    }
+}
+
 /// A value in a [`Document`].
 #[derive(Clone, Copy)]
 pub(super) struct Node<'a> {
@@ -36,15 +62,12 @@ impl<'a> Document<'a> {
     /// Accepts what [`json::is_valid`] does. `text` is shorter than 4 GiB, like any record.
     pub fn parse(text: &'a str) -> Result<Document<'a>, SyntaxError> {
         let mut scanner = Scanner::new(text.as_bytes());
-        // Plain text fails at once, and needs no memory.
-        let capacity = if text.starts_with(['{', '[']) { text.len() / 10 } else { 0 };
-        let entries = Vec::with_capacity(capacity);
-        let mut indexer = Indexer { entries, open: 0, depth: 0, depth_max: 0 };
+        let mut indexer = Indexer { entries: Entries::new(), open: 0, depth: 0, depth_max: 0 };
         scanner.visit_value(0, &mut indexer)?;
         if !scanner.is_at_end() {
             return Err(SyntaxError::Expected("the end of the text"));
         }
-        let has_escapes = memchr::memchr(b'\\', text.as_bytes()).is_some();
+        let has_escapes = scanner.has_escapes;
         Ok(Document { text, entries: indexer.entries, depth: indexer.depth_max, has_escapes })
     }
 
@@ -89,6 +112,11 @@ impl<'a> Node<'a> {
     /// Of two members with one name, the last counts.
     pub fn member(self, name: &str) -> Option<Node<'a>> {
         let has_name = |child: &Node<'a>| {
+            let entry = child.entry();
+            let written_len = (entry.name_end - entry.name_start) as usize - 2;
+            if written_len != name.len() && !self.document.has_escapes {
+                return false;
+            }
             let written = child.written_name();
             // An escape is longer than the character that it stands for.
             if self.document.has_escapes && written.len() >= name.len() && written.contains(&b'\\')
@@ -137,7 +165,7 @@ impl<'a> Node<'a> {
     }
 
     fn entry(self) -> &'a Entry {
-        &self.document.entries[self.index as usize]
+        &self.document.entries.0[self.index as usize]
     }
 
     fn slice(self, start: u32, end: u32) -> &'a str {
@@ -159,7 +187,7 @@ impl<'a> Node<'a> {
 }
 
 struct Indexer {
-    entries: Vec<Entry>,
+    entries: Entries,
     /// The innermost open entry. Until it is closed, its `next` is the entry around it.
     open: u32,
     depth: usize,
@@ -169,7 +197,7 @@ struct Indexer {
 impl Indexer {
     #[inline(always)]
     fn push(&mut self, name: Range<usize>, value: Range<usize>, next: u32) {
-        self.entries.push(Entry {
+        self.entries.0.push(Entry {
             name_start: name.start as u32,
             name_end: name.end as u32,
             start: value.start as u32,
@@ -182,12 +210,12 @@ impl Indexer {
 impl Observer for Indexer {
     #[inline(always)]
     fn scalar(&mut self, name: Range<usize>, value: Range<usize>) {
-        self.push(name, value, self.entries.len() as u32 + 1);
+        self.push(name, value, self.entries.0.len() as u32 + 1);
     }
 
     #[inline(always)]
     fn open(&mut self, name: Range<usize>, start: usize) {
-        let outer = std::mem::replace(&mut self.open, self.entries.len() as u32);
+        let outer = std::mem::replace(&mut self.open, self.entries.0.len() as u32);
         self.push(name, start..start, outer);
         self.depth += 1;
         self.depth_max = self.depth_max.max(self.depth);
@@ -195,8 +223,8 @@ impl Observer for Indexer {
 
     #[inline(always)]
     fn close(&mut self, end: usize) {
-        let next = self.entries.len() as u32;
-        let entry = &mut self.entries[self.open as usize];
+        let next = self.entries.0.len() as u32;
+        let entry = &mut self.entries.0[self.open as usize];
         entry.end = end as u32;
         self.open = std::mem::replace(&mut entry.next, next);
         self.depth -= 1;

@@ -85,6 +85,13 @@ impl<'a> Evaluator<'a> {
                     };
                     expr = if flag.is_true() { then } else { otherwise };
                 }
+                Kind::Pipe(first, next) if let Some(test) = single_test(first, env) => {
+                    let Some(flag) = self.peek(test, env, input.value())? else { return Ok(()) };
+                    if !flag.is_true() {
+                        return Ok(());
+                    }
+                    expr = next;
+                }
                 Kind::Comma(items) => {
                     let Some((last, others)) = items.split_last() else { return Ok(()) };
                     for item in others {
@@ -214,7 +221,17 @@ impl<'a> Evaluator<'a> {
     ) -> Outcome<'a, Option<Value<'a>>> {
         self.check_stack()?;
         match &expr.kind {
+            Kind::Identity => Ok(Some(input.clone())),
+            Kind::Empty => Ok(None),
             Kind::Members(names) => self.members(names, input),
+            Kind::Parameter(distance) => {
+                let (expr, env) = parameter(env, *distance);
+                self.peek(expr, env, input)
+            }
+            Kind::If { condition, then, otherwise } => {
+                let Some(flag) = self.peek(condition, env, input)? else { return Ok(None) };
+                self.peek(if flag.is_true() { then } else { otherwise }, env, input)
+            }
             Kind::Compute(Computation::Literal(literal)) => Ok(Some(literal.value())),
             Kind::Compute(Computation::Compare(left, operator, right)) => {
                 let Some(right) = self.peek(right, env, input)? else { return Ok(None) };
@@ -291,7 +308,21 @@ impl<'a> Evaluator<'a> {
         })
     }
 
+    #[inline(always)]
     fn members<T: Item<'a>>(&self, names: &'a [String], input: &T) -> Outcome<'a, Option<T>> {
+        if T::HAS_PATH {
+            return self.located_members(names, input);
+        }
+        // An item without a path ignores the key.
+        Ok(Some(input.child(&Value::Null, paths::members(input.value(), names)?)))
+    }
+
+    #[inline(never)]
+    fn located_members<T: Item<'a>>(
+        &self,
+        names: &'a [String],
+        input: &T,
+    ) -> Outcome<'a, Option<T>> {
         let mut item = None;
         for name in names {
             item = self.index(item.as_ref().unwrap_or(input), &name.as_str().into())?;
@@ -524,6 +555,13 @@ fn skip<'s, 'a>(env: Env<'s, 'a>, count: usize) -> Env<'s, 'a> {
 pub(super) fn is_single<'a>(expr: &'a Expr, env: Env<'_, 'a>) -> bool {
     expr.is_single
         || matches!(expr.kind, Kind::Parameter(distance) if parameter(env, distance).0.is_single)
+}
+
+/// Returns `test` if the expression is `select(test)`, and `test` has at most one output.
+fn single_test<'a>(expr: &'a Expr, env: Env<'_, 'a>) -> Option<&'a Expr> {
+    let Kind::If { condition, then, otherwise } = &expr.kind else { return None };
+    let is_select = matches!((&then.kind, &otherwise.kind), (Kind::Identity, Kind::Empty));
+    (is_select && is_single(condition, env)).then_some(condition)
 }
 
 fn iterate<'a, T: Item<'a>>(item: &T, emit: Emit<'_, 'a, T>) -> Flow<'a> {

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::document::Document;
 use super::value::{Guard, LazyObject, Object, Value};
+use crate::records::json;
 use crate::records::jsonl::{self, Embed};
 use crate::records::record::{HeaderView, RecordView};
 
@@ -108,7 +109,7 @@ impl LazyObject for HeaderView<'_> {
 impl<'a> Content<'a> {
     fn of(bytes: Option<&'a [u8]>, is_embedded: bool) -> Content<'a> {
         let Some(bytes) = bytes else { return Content::Null };
-        let Ok(text) = str::from_utf8(bytes) else { return Content::Binary(bytes) };
+        let Some(text) = json::as_utf8(bytes) else { return Content::Binary(bytes) };
         if !is_embedded || jsonl::stays_text(bytes) {
             return Content::Text(text);
         }

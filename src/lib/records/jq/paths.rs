@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::document::Node;
 use super::operators::{compare_totally, equals};
 use super::value::exception::{Exception, Outcome};
 use super::value::{DEPTH_MAX, ITEMS_MAX, Items, Members, Object, Value, too_deep, too_large};
@@ -40,6 +41,29 @@ pub(super) fn index<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
             Err(Exception::error("Cannot index %t with string \"%s\"", &[value, key]))
         }
         _ => Err(Exception::error("Cannot index %t with %t", &[value, key])),
+    }
+}
+
+/// `.a.b`
+pub(super) fn members<'a>(value: &Value<'a>, names: &'a [String]) -> Outcome<'a> {
+    let mut child;
+    let mut parent = value;
+    let Some((last, others)) = names.split_last() else { return Ok(value.clone()) };
+    for name in others {
+        child = member(parent, name)?;
+        parent = &child;
+    }
+    member(parent, last)
+}
+
+#[inline(always)]
+fn member<'a>(value: &Value<'a>, name: &'a str) -> Outcome<'a> {
+    match value {
+        Value::Object(Object::Parsed(node)) => {
+            Ok(node.member(name).map_or(Value::Null, Node::value))
+        }
+        Value::Object(object) => Ok(object.get(name)?.unwrap_or_default()),
+        _ => index(value, &name.into()),
     }
 }
 

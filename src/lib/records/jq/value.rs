@@ -221,6 +221,7 @@ pub(super) fn too_deep<'a>() -> Exception<'a> {
 }
 
 impl<'a> Node<'a> {
+    #[inline(always)]
     pub fn value(self) -> Value<'a> {
         let json = self.json();
         match json.as_bytes().first() {
@@ -295,6 +296,7 @@ impl<'a> Items<'a> {
 }
 
 impl<'a> Object<'a> {
+    #[inline(always)]
     pub fn get(&self, name: &str) -> Outcome<'a, Option<Value<'a>>> {
         match self {
             Object::Parsed(node) => Ok(node.member(name).map(Node::value)),
