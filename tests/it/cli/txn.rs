@@ -704,11 +704,14 @@ fn offsets_past_an_open_transaction_resolve_correctly() {
         let waiting = ["consume", "t", "-g", from, "-o", from, "-e", "--timeout", "2s"];
         assert_exit(&klog(&node, &waiting, b""), 1, &["because of an open transaction"]);
     }
-    for range in ["+2:+4", "@2050-01-01:@2150-01-01"] {
+    // A time range is searched to the end of the log.
+    for (range, end) in [("+2:+4", 4), ("@2050-01-01:@2150-01-01", 6)] {
         assert_exit(
             &klog(&node, &["consume", "t", "-o", range, "-e", "--timeout", "100ms"], b""),
             1,
-            &["t-0 is readable only up to offset 0 of 4 because of an open transaction"],
+            &[&format!(
+                "t-0 is readable only up to offset 0 of {end} because of an open transaction"
+            )],
         );
     }
     drop(stdin);

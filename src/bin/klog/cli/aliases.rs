@@ -118,7 +118,7 @@ const PRODUCE: &[Rule] = &[
         "--property=value.schema* --property=key.schema*",
         Hint("use --value-schema or --key-schema with a file, a subject or id:N"),
     ),
-    ("-c", Hint("limit the input with 'head -n N'")),
+    ("-c", Hint("use --count N")),
     KCAT_TIMEOUT,
     KCAT_DEBUG,
 ];
