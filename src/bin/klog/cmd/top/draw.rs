@@ -142,7 +142,7 @@ mod tests {
             "orders  1           1/2      110      10         3.0 KiB  2.0 KiB/s  1",
         ];
         assert_eq!(shown[..8], expected);
-        assert!(shown.contains(&"billing  Stable  1        50   20".to_owned()), "{shown:#?}");
+        assert_eq!(shown[12], "billing  Stable  1        50   20      1m1s");
         assert_eq!(shown[14], "node 2 was killed");
         assert!(shown[15].ends_with("q quit"));
     }
