@@ -104,11 +104,18 @@ export async function safetyChecks({ origin, prefix, pid }) {
     for (const [code, error] of [
       ["select(", /invalid jq expression/],
       ["last(repeat(1))", /ran for more than/],
-      ["def f: 1 + f; f", /was stopped/],
-      ['"x" * 1000000000 | length', /MiB of memory/],
+      ['"x" * 200000000 | [., . + "a", . + "b"] | length', /MiB of memory/],
       ['"x" * 5000000', /was stopped/],
     ]) {
       assert.match(jsonLines((await send(`${base}/scan?${query(code)}`)).body).at(-1).error ?? code, error);
+    }
+    // The evaluator has limits of its own, which make a bad record and do not end the scan.
+    for (const [code, warning] of [
+      ["def f: 1 + f; f", /recurses too deeply/],
+      ['"x" * 1000000000 | length', /exceed 256 MiB/],
+    ]) {
+      const updates = jsonLines((await send(`${base}/scan?${query(code)}`)).body);
+      assert.match(updates.flatMap((update) => update.warnings ?? []).join(), warning);
     }
     await eventually(() => assert.equal(childCount(pid), 0));
   });
