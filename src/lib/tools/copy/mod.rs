@@ -67,7 +67,7 @@ pub struct Route {
     pub keeps_partitions: bool,
 }
 
-/// Why [`Copier::run_until`] returned.
+/// Why a copy ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyOutcome {
     /// All records up to the end offsets were passed to the producer.
