@@ -53,6 +53,7 @@ pub fn prefault(_: &MmapMut, _: usize) {}
 
 pub fn evict(_: &File, _: Range<u64>) {}
 
+/// Fails, because POSIX cannot read from the page cache alone.
 pub fn read_cached(_: &File, _: u64, _: &mut [u8]) -> rustix::io::Result<usize> {
     Err(Errno::NOSYS)
 }
@@ -179,6 +180,7 @@ pub fn write_without_blocking(file: &File, bytes: &[u8]) -> rustix::io::Result<u
     Ok(written)
 }
 
+/// Does nothing, because POSIX cannot resize a pipe.
 pub fn grow_pipe(_: &File, _: usize) {}
 
 /// On macOS, `poll` misses the end of a named pipe.
@@ -228,6 +230,7 @@ fn select(
     }
 }
 
+/// Waits until the file is readable or one of the signals is pending.
 pub fn wait_readable_unless(file: BorrowedFd<'_>, signals: &SigSet) -> io::Result<()> {
     loop {
         let is_readable = retry_on_intr(|| wait_readable(&[file], Some(POLL_INTERVAL)))?.is_some();
@@ -246,6 +249,7 @@ pub fn wait_readable_unless(file: BorrowedFd<'_>, signals: &SigSet) -> io::Resul
     }
 }
 
+/// Fails, because POSIX has no handles of processes.
 pub fn open_process(_: Pid) -> rustix::io::Result<OwnedFd> {
     Err(Errno::NOSYS)
 }
