@@ -51,6 +51,7 @@ pub fn allocate_or_write(_: &File, _: Range<u64>) -> io::Result<()> {
 
 pub fn prefault(_: &MmapMut, _: usize) {}
 
+/// Does nothing, because macOS cannot drop a range from the page cache.
 pub fn evict(_: &File, _: Range<u64>) {}
 
 /// Fails, because POSIX cannot read from the page cache alone.
