@@ -35,7 +35,7 @@ const DATE_LAYOUTS: [&str; 12] = [
     "%a, %d %b %Y",
     "%Y-%m",
 ];
-/// What can follow such a date.
+/// The suffixes that can follow such a date.
 const CLOCK_LAYOUTS: [&str; 4] = ["", " %H:%M", " %H:%M:%S", " %H:%M:%S GMT"];
 
 pub(super) fn plan(json: &Json<'_>, planner: &mut Planner<'_>) -> Planned {

@@ -15,13 +15,13 @@ use crate::types::{Offset, TopicName, TopicPartition};
 
 /// A topic to compare.
 pub struct DiffTopic<'a> {
-    /// Its cluster.
+    /// The topic's cluster.
     pub endpoint: Endpoint<'a>,
-    /// Its name.
+    /// The topic's name.
     pub name: TopicName,
     /// The offsets to read in each of its partitions.
     pub ranges: Ranges,
-    /// Where its schema ids are looked up.
+    /// The registry that resolves the topic's schema ids.
     pub registry: Option<RegistryClient>,
 }
 

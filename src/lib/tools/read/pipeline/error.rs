@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::records::record::RecordView;
 use crate::registry::RegistryError;
 
-/// What happens to a record that cannot be decoded, or on which an expression fails.
+/// The action for a record that cannot be decoded, or on which an expression fails.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnError {
     /// It is an error.
@@ -13,7 +13,7 @@ pub enum OnError {
     Fail,
     /// It is left out.
     Skip,
-    /// Its stored bytes are used where it cannot be decoded.
+    /// Uses the stored bytes of a part that cannot be decoded.
     Raw,
 }
 
@@ -44,7 +44,7 @@ pub enum PipelineErrorKind {
     Unreadable(&'static str),
     /// An expression failed.
     Expression {
-        /// What errors call the expression.
+        /// The name of the expression in errors.
         name: &'static str,
         /// Whether `try` catches the error.
         is_catchable: bool,
@@ -79,7 +79,7 @@ impl PipelineErrorKind {
 /// Something about a record that did not end the run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Problem {
-    /// What became of the record.
+    /// The outcome for the record.
     pub kind: ProblemKind,
     /// Names the record and the cause.
     pub message: String,

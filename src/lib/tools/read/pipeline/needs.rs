@@ -1,4 +1,4 @@
-//! What a stage needs of a record's key and value.
+//! The ways in which a stage uses a record's key and value.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,12 +22,12 @@ pub enum Need {
     Parsed,
 }
 
-/// What is needed of a record.
+/// A stage's needs for both parts of a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Needs {
-    /// Of the key.
+    /// The need for the key.
     pub key: Need,
-    /// Of the value.
+    /// The need for the value.
     pub value: Need,
 }
 

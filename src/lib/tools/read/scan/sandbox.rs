@@ -27,7 +27,7 @@ use crate::tools::read::pipeline::{
 
 /// The `argv[0]` with which the binary must call [`run_jq_worker`].
 pub const JQ_WORKER_NAME: &str = "klog-jq-worker";
-/// What messages call the expression.
+/// The name of the expression in messages.
 const EXPRESSION_NAME: &str = "the jq expression";
 
 const EMBEDS: [Embed; 4] = [Embed::Nothing, Embed::Key, Embed::Value, Embed::Both];
@@ -39,7 +39,7 @@ const RESPONSE_BYTES_MAX: usize = 4 << 20;
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a worker runs.
+/// The job of a worker.
 #[derive(Serialize, Deserialize)]
 pub struct Job {
     pub code: String,
@@ -50,7 +50,7 @@ pub struct Job {
     pub shown_key: Need,
 }
 
-/// What the expression has made of one record.
+/// The outcome of the expression for one record.
 #[derive(Serialize, Deserialize)]
 pub struct Evaluated {
     pub outcome: Result<Outcome, Failure>,
