@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import {
-  check, confirm, confirmAndLoad, consume, decline, eventually, field, follow, klog, numbered, open, page, press, produce,
+  check, confirm, confirmAndLoad, consume, decline, eventually, field, follow, klog, navigate, numbered, open, page, press, produce,
   runShownCommand, shows, start, submit,
 } from "./harness.mjs";
 
@@ -48,7 +48,7 @@ export async function adminChecks({ origin, prefix }) {
     const stem = `${prefix}-keys`;
     klog(`topic create ${stem}-b -p 1`);
     await open(origin);
-    await Promise.all([page.waitForEvent("load"), page.keyboard.type("gt")]);
+    await navigate(() => page.keyboard.type("gt"));
     await page.keyboard.press("/");
     await page.keyboard.insertText(stem);
     await shows("[data-row]", new RegExp(`^${stem}-b$`));

@@ -102,10 +102,15 @@ export const shows = (selector, pattern) => eventually(async () => assert.match(
 export const field = (label) => page.getByLabel(label, { exact: true });
 export const press = (name, role = "button") => page.getByRole(role, { name, exact: true }).and(page.locator(":not([aria-busy], [aria-disabled])")).click();
 
-/** Clicks a link or button, and waits until the next page has run its scripts. */
-export async function follow(name, role = "link") {
-  await Promise.all([page.waitForEvent("load"), press(name, role)]);
+/** Runs `action`, and waits until the next page has run its scripts. */
+export async function navigate(action) {
+  // The current page can be visible before it has loaded. Its event must not count for the next page.
+  await page.waitForLoadState("load");
+  await Promise.all([page.waitForEvent("load"), action()]);
 }
+
+/** Clicks a link or button that leads to another page. */
+export const follow = (name, role = "link") => navigate(() => press(name, role));
 export const submit = (name) => follow(name, "button");
 
 /** Presses a button that must ask first, and declines. Returns the question. */
@@ -121,7 +126,7 @@ export async function confirm(name, meanwhile = () => {}) {
 }
 
 /** Like `confirm`, and waits for the next page. */
-export const confirmAndLoad = (name, meanwhile) => Promise.all([page.waitForEvent("load"), confirm(name, meanwhile)]);
+export const confirmAndLoad = (name, meanwhile) => navigate(() => confirm(name, meanwhile));
 
 /** Opens a page. A new topic may not have reached every broker yet. */
 export const open = (url) => eventually(async () => assert.equal((await page.goto(url)).status(), 200, url));

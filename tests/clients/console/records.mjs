@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import {
-  check, consume, field, follow, jsonLines, klog, numbered, open, page, press, produce, runShownCommand, send, shows, submit, texts,
+  check, consume, field, follow, jsonLines, klog, navigate, numbered, open, page, press, produce, runShownCommand, send, shows, submit, texts,
 } from "./harness.mjs";
 import { assertFits } from "./layout.mjs";
 
@@ -27,7 +27,7 @@ export async function listed(column = ".key") {
   return texts(`#rows ${column}`);
 }
 
-const choose = (name, value) => Promise.all([page.waitForEvent("load"), page.selectOption(`[name=${name}]`, value)]);
+const choose = (name, value) => navigate(() => page.selectOption(`[name=${name}]`, value));
 
 async function download(name) {
   const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name }).click()]);
