@@ -28,6 +28,14 @@ static ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(localhost|[\w-]+(\.[\w-]+)+):\d+|[\w-]+:9\d{3}\b|\w+\.example\b").unwrap()
 });
 
+static QUOTED_OR_COMMENT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"'[^']*'|"[^"]*"| #.*"#).unwrap());
+
+/// A `klog` command in a line of shell. The group holds its arguments.
+static INVOCATION: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --) ([^|&;()<>]*)").unwrap()
+});
+
 #[test]
 fn examples_run_and_print_what_is_shown() {
     let pages = match std::env::var("KLOG_DOC_PAGES") {
@@ -53,30 +61,14 @@ fn examples_run_and_print_what_is_shown() {
 
 #[test]
 fn subcommands_and_flags_exist() {
-    let help: Value =
-        serde_json::from_slice(&Command::new(KLOG).arg("--help-json").output().unwrap().stdout)
-            .unwrap();
-    let quoted_or_comment = Regex::new(r#"'[^']*'|"[^"]*"| #.*"#).unwrap();
-    let invocation =
-        Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --) ([^|&;()<>]*)")
-            .unwrap();
+    let help = help_json();
     let mut checked = 0;
     let mut errors = Vec::new();
     for path in manual() {
-        let page = Page::read(&path);
-        let inline = page.prose.split('`').skip(1).step_by(2).map(str::to_owned);
-        for command in page
-            .blocks
-            .iter()
-            .flat_map(Block::examples)
-            .map(|example| example.command)
-            .chain(inline)
-        {
-            for found in invocation.captures_iter(&quoted_or_comment.replace_all(&command, "_")) {
-                checked += 1;
-                if let Some(word) = unknown_word(&help, &found[1]) {
-                    errors.push(format!("{}: unknown '{word}' in: {command}", path.display()));
-                }
+        for arguments in Page::read(&path).invocations() {
+            checked += 1;
+            if let Some(word) = unknown_word(&help, &arguments) {
+                errors.push(format!("{}: unknown '{word}' in: klog {arguments}", path.display()));
             }
         }
     }
@@ -155,6 +147,11 @@ fn files_under(dir: &str, extension: &str) -> Vec<PathBuf> {
     files
 }
 
+fn help_json() -> Value {
+    let output = Command::new(KLOG).arg("--help-json").output().unwrap();
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
 /// The first subcommand or flag in `arguments` that `--help-json` does not list.
 fn unknown_word<'a>(help: &Value, arguments: &'a str) -> Option<&'a str> {
     let mut subcommand = help;
@@ -228,6 +225,23 @@ impl Page {
             }
         }
         page
+    }
+
+    fn inline_code(&self) -> impl Iterator<Item = &str> {
+        self.prose.split('`').skip(1).step_by(2)
+    }
+
+    /// The arguments of each `klog` command in the examples and the inline code, with `_` in place
+    /// of quoted text.
+    fn invocations(&self) -> Vec<String> {
+        let examples = self.blocks.iter().flat_map(Block::examples).map(|example| example.command);
+        let mut invocations = Vec::new();
+        for command in examples.chain(self.inline_code().map(str::to_owned)) {
+            for found in INVOCATION.captures_iter(&QUOTED_OR_COMMENT.replace_all(&command, "_")) {
+                invocations.push(found[1].to_owned());
+            }
+        }
+        invocations
     }
 
     /// Whether GitHub derives this anchor from one of the headings.

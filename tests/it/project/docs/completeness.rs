@@ -1,5 +1,5 @@
-//! Checks the layout of the manual, and that it has every page, variable and key that the code
-//! names.
+//! Checks the layout of the manual, and that it has every page, flag, variable and key that the
+//! code names.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +8,7 @@ use std::path::Path;
 use klog::cluster::Environment;
 use regex::Regex;
 
-use super::{Page, REPO, files_under};
+use super::{Page, REPO, files_under, help_json};
 
 const GUIDE_BYTES_MAX: u64 = 6000;
 
@@ -59,6 +59,36 @@ fn pages_named_in_the_source_exist() {
     assert!(errors.is_empty(), "{}", errors.join("\n"));
 }
 
+/// Only a subcommand's own pages count, because other subcommands have flags of the same names.
+#[test]
+fn every_flag_of_produce_and_consume_is_on_one_of_its_pages() {
+    let help = help_json();
+    let verbs = help["verbs"].as_array().unwrap();
+    let mut missing = Vec::new();
+    for (subcommand, pages) in [
+        ("produce", ["producing.md", "generating.md", "shipping-logs.md", "schemas.md"]),
+        ("consume", ["consuming.md", "processing.md", "share-groups.md", "schemas.md"]),
+    ] {
+        let mut shown = BTreeSet::new();
+        for path in files_under("docs", "md") {
+            if pages.iter().any(|name| path.ends_with(name)) {
+                shown.extend(flags_shown(&Page::read(&path), subcommand));
+            }
+        }
+        let verb = verbs.iter().find(|verb| verb["name"] == subcommand).unwrap();
+        let flags = verb["flags"].as_array().unwrap();
+        assert!(flags.len() > 20, "{subcommand} has only {} flags", flags.len());
+        for flag in flags.iter().filter(|flag| flag["plain"] == false) {
+            let long = format!("--{}", flag["name"].as_str().unwrap());
+            let short = flag["short"].as_str().map(|letter| format!("-{letter}"));
+            if !shown.contains(&long) && !short.is_some_and(|short| shown.contains(&short)) {
+                missing.push(format!("{subcommand} {long} is in none of {pages:?}"));
+            }
+        }
+    }
+    assert!(missing.is_empty(), "{}", missing.join("\n"));
+}
+
 #[test]
 fn environment_reference_lists_exactly_the_variables_in_the_source() {
     let literal = Regex::new(r#""(KLOG_[A-Z0-9_]+)"#).unwrap();
@@ -107,6 +137,17 @@ fn cluster_file_reference_lists_every_key() {
             assert!(section.contains(key), "'{heading}' in cluster-yaml.md lacks {key}");
         }
     }
+}
+
+/// The flags in a page's commands of one subcommand, and in inline code that starts with a flag.
+fn flags_shown(page: &Page, subcommand: &str) -> Vec<String> {
+    let flag = Regex::new(r"(?:^|\s)(--[a-z-]+|-[A-Za-z])").unwrap();
+    let invocations = page.invocations();
+    let code = invocations.iter().map(String::as_str).chain(page.inline_code());
+    code.filter(|code| code.starts_with('-') || code.starts_with(subcommand))
+        .flat_map(|code| captures(&flag, code))
+        .map(str::to_owned)
+        .collect()
 }
 
 fn read(name: &str) -> String {
