@@ -34,3 +34,15 @@ pub type HashMap<K, V> =
     std::collections::HashMap<K, V, std::hash::BuildHasherDefault<std::hash::DefaultHasher>>;
 #[cfg(not(test))]
 pub use std::collections::HashMap;
+
+/// A hash map whose clones share their unchanged nodes. In unit tests, its order is the same in
+/// every run.
+#[cfg(test)]
+pub type PersistentHashMap<K, V> = imbl::GenericHashMap<
+    K,
+    V,
+    std::hash::BuildHasherDefault<std::hash::DefaultHasher>,
+    imbl::shared_ptr::DefaultSharedPtr,
+>;
+#[cfg(not(test))]
+pub use imbl::HashMap as PersistentHashMap;

@@ -1,26 +1,28 @@
 //! Indexes a cluster's ACLs and decides whether a request is authorized, with the semantics of
 //! Kafka's `StandardAuthorizer`.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::LazyLock;
+
+use imbl::{OrdMap, OrdSet};
 
 use super::acl::{
     ANY, Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission,
     ResourceKind, USER_PREFIX,
 };
 use crate::types::host_identity;
+use crate::types::persistent::update_or_remove;
 
-/// The ACLs of a cluster, indexed by resource.
+/// The ACLs of a cluster, indexed by resource. Clones share the ACLs that they have in common.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acls {
     literal: AclIndex,
     prefixed: AclIndex,
 }
 
-type AclIndex = BTreeMap<ResourceKind, BTreeMap<String, BTreeSet<AclEntry>>>;
+type AclIndex = BTreeMap<ResourceKind, OrdMap<String, OrdSet<AclEntry>>>;
 
 impl Acls {
     /// Adds an ACL.
@@ -32,12 +34,7 @@ impl Acls {
     /// Removes an ACL, along with any index entries that become empty.
     pub fn remove(&mut self, acl: &Acl) {
         let Some(by_name) = self.index_mut(acl.pattern).get_mut(&acl.kind) else { return };
-        if let Entry::Occupied(mut rules) = by_name.entry(acl.name.clone()) {
-            rules.get_mut().remove(&acl.rule);
-            if rules.get().is_empty() {
-                rules.remove();
-            }
-        }
+        update_or_remove(by_name, &acl.name, |rules| _ = rules.remove(&acl.rule));
         self.literal.retain(|_, by_name| !by_name.is_empty());
         self.prefixed.retain(|_, by_name| !by_name.is_empty());
     }
@@ -77,15 +74,17 @@ impl Acls {
         let kinds = both.into_iter().flat_map(|(pattern, kinds)| {
             kinds.iter().map(move |(kind, by_name)| (pattern, *kind, by_name))
         });
-        let only = match filter.name.as_deref() {
-            Some(name) if filter.pattern != PatternFilter::Match => Bound::Included(name),
-            Some(_) | None => Bound::Unbounded,
+        let only = match filter.pattern {
+            PatternFilter::Any | PatternFilter::Exactly(_) => filter.name.as_deref(),
+            PatternFilter::Match => None,
         };
+        let from = only.map_or(Bound::Unbounded, Bound::Included);
         kinds
             .filter(|(_, kind, _)| filter.kind.is_none_or(|requested| requested == *kind))
             .flat_map(move |(pattern, kind, by_name)| {
                 by_name
-                    .range::<str, _>((only, only))
+                    .range::<_, str>((from, Bound::Unbounded))
+                    .take_while(move |(name, _)| only.is_none_or(|only| only == name.as_str()))
                     .filter(move |(name, _)| filter.matches_name(pattern, name))
                     .flat_map(move |(name, rules)| {
                         let rules = with_principal(rules, filter.principal.clone())
@@ -106,7 +105,7 @@ impl Acls {
         &'a self,
         kind: ResourceKind,
         name: &'a str,
-    ) -> impl Iterator<Item = &'a BTreeSet<AclEntry>> {
+    ) -> impl Iterator<Item = &'a OrdSet<AclEntry>> {
         let literal = self.literal.get(&kind);
         let own = literal.and_then(|by_name| by_name.get(name));
         let wildcard =
@@ -123,7 +122,7 @@ impl Acls {
 /// Returns the entries for `user` and for `User:*`. This avoids a scan when many users each have an
 /// ACL on the same resource.
 fn entries_for_user<'a>(
-    rules: &'a BTreeSet<AclEntry>,
+    rules: &'a OrdSet<AclEntry>,
     user: &'a str,
 ) -> impl Iterator<Item = &'a AclEntry> {
     [user, ANY]
@@ -133,7 +132,7 @@ fn entries_for_user<'a>(
 
 /// Returns the entries with this principal, or all entries if it is `None`.
 fn with_principal(
-    rules: &BTreeSet<AclEntry>,
+    rules: &OrdSet<AclEntry>,
     principal: Option<String>,
 ) -> impl Iterator<Item = &AclEntry> {
     // The smallest possible entry with this principal.
@@ -143,7 +142,7 @@ fn with_principal(
         operation: AclOperation::All,
         permission: Permission::Deny,
     });
-    let from = rules.range::<AclEntry, _>((
+    let from = rules.range::<_, AclEntry>((
         first.as_ref().map_or(Bound::Unbounded, Bound::Included),
         Bound::Unbounded,
     ));
@@ -157,13 +156,13 @@ fn with_principal(
 /// The search walks backwards from `name`. At a key that is not a prefix, it jumps to the common
 /// prefix of both, because no key in between can be a prefix either.
 fn prefix_matches<'a, T>(
-    by_name: &'a BTreeMap<String, T>,
+    by_name: &'a OrdMap<String, T>,
     name: &'a str,
 ) -> impl Iterator<Item = &'a T> {
     let mut until = Bound::Included(name);
     std::iter::from_fn(move || {
         loop {
-            let (prefix, found) = by_name.range::<str, _>((Bound::Unbounded, until)).next_back()?;
+            let (prefix, found) = by_name.range::<_, str>((Bound::Unbounded, until)).next_back()?;
             if name.starts_with(prefix) {
                 until = Bound::Excluded(prefix);
                 return Some(found);
@@ -282,7 +281,7 @@ impl Authorizer {
             rule.permission == permission && rule.covers(operation) && rule.applies_to(requester)
         };
         let is_denied =
-            |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Deny));
+            |rules: &OrdSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Deny));
         if wildcard.is_some_and(is_denied) {
             return false;
         }
@@ -292,7 +291,7 @@ impl Authorizer {
         let has_no_denied_prefix =
             |name: &str| !prefixed.is_some_and(|named| prefix_matches(named, name).any(is_denied));
         let is_allowed =
-            |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Allow));
+            |rules: &OrdSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Allow));
         let by_literal = literal.into_iter().flatten().any(|(name, rules)| {
             // A denied prefix cannot cover all the names that the wildcard allows.
             is_allowed(rules) && (name == ANY || (!is_denied(rules) && has_no_denied_prefix(name)))
@@ -431,7 +430,7 @@ mod tests {
     #[test]
     fn prefix_lookup_finds_all_prefixes_longest_first() {
         let names = ["a", "ab", "abb", "abc", "abcd", "abd", "b", "äb", "ä"];
-        let by_name: BTreeMap<String, &str> =
+        let by_name: OrdMap<String, &str> =
             names.into_iter().map(|name| (name.to_owned(), name)).collect();
         let found =
             |name: &str| prefix_matches(&by_name, name).copied().collect::<Vec<_>>().join(" ");

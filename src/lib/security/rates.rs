@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
+use imbl::OrdMap;
 use sha2::{Digest, Sha256};
 
 use crate::types::{Tick, host_addresses, host_identity};
@@ -14,7 +15,7 @@ use crate::types::{Tick, host_addresses, host_identity};
 use super::quota::{EntityName, Quota, QuotaEntity, QuotaKey};
 
 /// All configured quotas, by entity.
-pub type Quotas = BTreeMap<QuotaEntity, BTreeMap<QuotaKey, Quota>>;
+pub type Quotas = OrdMap<QuotaEntity, BTreeMap<QuotaKey, Quota>>;
 
 /// The smallest number of accounts that triggers a sweep for idle ones.
 const ACCOUNTS_MIN: usize = 64;

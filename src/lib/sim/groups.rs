@@ -128,7 +128,8 @@ fn cluster() -> ClusterView {
         heartbeat_interval_ms: 50,
         assignment_interval_ms: 100,
     };
-    let mut cluster = ClusterView::new(rules, BTreeMap::new());
+    let mut cluster = ClusterView::default();
+    cluster.rules = rules;
     cluster.add_topic(
         TopicName::new(SHARED_TOPIC).expect("a name"),
         shared_id(),

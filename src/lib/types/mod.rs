@@ -5,6 +5,7 @@ pub(crate) mod backoff;
 pub(crate) mod files;
 pub(crate) mod limits;
 pub(crate) mod pattern;
+pub(crate) mod persistent;
 pub(crate) mod text;
 
 pub(crate) mod address;

@@ -61,6 +61,11 @@ impl<'a> Placement<'a> {
         placement
     }
 
+    /// Adds the load of `partitions_count` existing partitions that have the same replica list.
+    pub fn add_partitions(&mut self, replicas: &[BrokerId], partitions_count: usize) {
+        self.count(replicas, partitions_count.cast_signed());
+    }
+
     fn count(&mut self, replicas: &[BrokerId], change: isize) {
         for id in replicas {
             self.nodes.entry(*id).and_modify(|load| load.replicas_count += change);

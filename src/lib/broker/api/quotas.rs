@@ -49,7 +49,7 @@ impl Charge {
         if partitions_count < self.partitions_count {
             let refunded_count = self.partitions_count - partitions_count;
             self.partitions_count = partitions_count;
-            self.throttle_ms = cx.node.quotas.state().ledger.refund(
+            self.throttle_ms = cx.node.quotas.ledger().refund(
                 cx.node.clock.tick(),
                 quota_client(cx),
                 refunded_count,
@@ -74,15 +74,15 @@ impl Quotas {
             return 0;
         }
         let now = clock.tick();
-        let mut state = self.state();
+        let mut ledger = self.ledger();
         let spent = match usage.api {
-            ApiKey::Produce => state.ledger.spend(
+            ApiKey::Produce => ledger.spend(
                 now,
                 QuotaKey::ProducerByteRate,
                 quota_client(cx),
                 usage.request_bytes as f64,
             ),
-            ApiKey::Fetch | ApiKey::ShareFetch => state.ledger.spend(
+            ApiKey::Fetch | ApiKey::ShareFetch => ledger.spend(
                 now,
                 QuotaKey::ConsumerByteRate,
                 quota_client(cx),
@@ -91,7 +91,7 @@ impl Quotas {
             _ => 0,
         };
         let throttle_ms =
-            spent.max(state.ledger.spend(now, QuotaKey::RequestPercentage, quota_client(cx), 0.0));
+            spent.max(ledger.spend(now, QuotaKey::RequestPercentage, quota_client(cx), 0.0));
         u32::try_from(throttle_ms).unwrap_or(u32::MAX).min(i32::MAX.unsigned_abs())
     }
 
@@ -100,7 +100,7 @@ impl Quotas {
         if !self.in_force() || cx.is_internal {
             return None;
         }
-        let bytes_max = self.state().ledger.read_bytes_max(quota_client(cx))?;
+        let bytes_max = self.ledger().read_bytes_max(quota_client(cx))?;
         // The cast saturates.
         Some(bytes_max as usize)
     }
@@ -109,7 +109,7 @@ impl Quotas {
     pub fn has_read_too_much(&self, cx: &Context, now: Tick) -> bool {
         self.in_force()
             && !cx.is_internal
-            && self.state().ledger.spend(now, QuotaKey::ConsumerByteRate, quota_client(cx), 0.0) > 0
+            && self.ledger().spend(now, QuotaKey::ConsumerByteRate, quota_client(cx), 0.0) > 0
     }
 
     /// Charges a client for the partitions that each item creates or deletes (KIP-599). Unless
@@ -128,12 +128,12 @@ impl Quotas {
         }
 
         let now = cx.node.clock.tick();
-        let mut state = self.state();
+        let mut ledger = self.ledger();
         for item in items {
             // A request never creates more than this, and the charge is not refunded if the
             // controller does not respond.
             let count = partitions(&item).min(PARTITIONS_PER_REQUEST_MAX);
-            let throttle_ms = match state.ledger.mutate(now, quota_client(cx), count, strict) {
+            let throttle_ms = match ledger.mutate(now, quota_client(cx), count, strict) {
                 Ok(throttle_ms) => {
                     mutations.allowed.push(item);
                     mutations.charge.partitions_count += count;
@@ -154,7 +154,7 @@ impl Quotas {
     pub fn record_time(&self, cx: &Context, elapsed: Duration) {
         if !cx.is_internal {
             let now = cx.node.clock.tick();
-            self.state().ledger.spend(
+            self.ledger().spend(
                 now,
                 QuotaKey::RequestPercentage,
                 quota_client(cx),

@@ -7,26 +7,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use imbl::OrdMap;
+
 use crate::security::{
     Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas,
 };
 use crate::types::CollectMap as _;
 use crate::types::limits::{ACLS_REPEATED_MAX, SALT_BYTES_MAX};
+use crate::types::persistent::update_or_remove;
 
 use super::error::ControllerError;
 use super::image::ClusterImage;
 use super::record::Record;
 
-/// The cluster's credentials, quotas and ACLs. Images share one value until it changes.
+/// Each user's credentials, one per mechanism, in the order in which they were set. Snapshots
+/// preserve the order.
+type Credentials = OrdMap<String, Vec<(Mechanism, Credential)>>;
+
+/// The cluster's credentials, quotas and ACLs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Each user's credentials, one per mechanism, in the order in which they were set. Snapshots
-    /// preserve the order.
-    pub credentials: BTreeMap<String, Vec<(Mechanism, Credential)>>,
+    /// Two images share the `Arc` only if no credential has changed between them.
+    pub credentials: Arc<Credentials>,
     /// Each entity's quotas.
     pub quotas: Quotas,
     /// The ACLs.
-    pub acls: Arc<Acls>,
+    pub acls: Acls,
 }
 
 impl Access {
@@ -45,23 +51,21 @@ impl Access {
         mechanism: Mechanism,
         credential: Option<&Credential>,
     ) {
-        let own = self.credentials.entry(user.to_owned()).or_default();
-        own.retain(|(of, _)| *of != mechanism);
-        if let Some(credential) = credential {
-            own.push((mechanism, credential.clone()));
-        }
-        if own.is_empty() {
-            self.credentials.remove(user);
-        }
+        update_or_remove(Arc::make_mut(&mut self.credentials), &user.to_owned(), |own| {
+            own.retain(|(of, _)| *of != mechanism);
+            if let Some(credential) = credential {
+                own.push((mechanism, credential.clone()));
+            }
+        });
     }
 
     pub(super) fn set_quota(&mut self, entity: &QuotaEntity, key: QuotaKey, quota: Option<Quota>) {
-        set_nested(&mut self.quotas, entity.clone(), key, quota);
-    }
-
-    pub(super) fn set_acl(&mut self, acl: &Acl, exists: bool) {
-        let acls = Arc::make_mut(&mut self.acls);
-        if exists { acls.insert(acl) } else { acls.remove(acl) }
+        update_or_remove(&mut self.quotas, entity, |own| {
+            match quota {
+                Some(quota) => own.insert(key, quota),
+                None => own.remove(&key),
+            };
+        });
     }
 
     /// Returns the records that rebuild this state in a snapshot.
@@ -83,27 +87,6 @@ impl Access {
         credentials
             .chain(quotas)
             .chain(self.acls.iter().map(|acl| Record::Acl { acl, is_there: true }))
-    }
-}
-
-/// Inserts a value into a nested map, or removes it if `value` is `None`. Drops an inner map that
-/// becomes empty.
-fn set_nested<A: Ord, B: Ord, V>(
-    all: &mut BTreeMap<A, BTreeMap<B, V>>,
-    outer: A,
-    inner: B,
-    value: Option<V>,
-) {
-    let entry = all.entry(outer);
-    match (entry, value) {
-        (entry, Some(value)) => _ = entry.or_default().insert(inner, value),
-        (std::collections::btree_map::Entry::Occupied(mut entry), None) => {
-            entry.get_mut().remove(&inner);
-            if entry.get().is_empty() {
-                entry.remove();
-            }
-        }
-        (std::collections::btree_map::Entry::Vacant(_), None) => (),
     }
 }
 

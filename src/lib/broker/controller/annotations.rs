@@ -8,6 +8,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use imbl::{OrdMap, Vector};
+
 use crate::types::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
 use super::command::Resource;
@@ -166,7 +168,7 @@ impl Annotation {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Annotations {
     /// The most recently deleted topics, oldest first.
-    pub deleted_topics: Arc<VecDeque<(TopicId, TopicName)>>,
+    pub deleted_topics: Vector<(TopicId, TopicName)>,
     /// How many replicas fit on each broker. A broker that runs an older version of klog has no
     /// limit.
     pub replica_limits: BTreeMap<BrokerId, usize>,
@@ -176,8 +178,8 @@ pub(crate) struct Annotations {
     pub quorum_roles: BTreeMap<BrokerId, QuorumRole>,
     pub restore_epoch: LeaderEpoch,
     pub reserved_topic_ids: Arc<VecDeque<(TopicId, TopicName)>>,
-    unclean_epochs: Arc<BTreeMap<TopicId, BTreeMap<PartitionIndex, LeaderEpoch>>>,
-    trims: Arc<BTreeMap<TopicId, BTreeMap<PartitionIndex, Trim>>>,
+    unclean_epochs: OrdMap<TopicId, OrdMap<PartitionIndex, LeaderEpoch>>,
+    trims: OrdMap<TopicId, OrdMap<PartitionIndex, Trim>>,
     pub held_min_isr: BTreeMap<TopicId, HeldMinIsr>,
 }
 
@@ -205,19 +207,14 @@ impl Annotations {
                 {
                     Arc::make_mut(&mut self.reserved_topic_ids).remove(index);
                 }
-                if self.unclean_epochs.contains_key(&id) {
-                    Arc::make_mut(&mut self.unclean_epochs).remove(&id);
-                }
-                if self.trims.contains_key(&id) {
-                    Arc::make_mut(&mut self.trims).remove(&id);
-                }
+                self.unclean_epochs.remove(&id);
+                self.trims.remove(&id);
                 self.held_min_isr.remove(&id);
 
-                let deleted = Arc::make_mut(&mut self.deleted_topics);
-                if deleted.len() >= DELETED_TOPICS_MAX {
-                    deleted.pop_front();
+                if self.deleted_topics.len() >= DELETED_TOPICS_MAX {
+                    self.deleted_topics.pop_front();
                 }
-                deleted.push_back((id, name));
+                self.deleted_topics.push_back((id, name));
             }
             Annotation::ReplicaLimit(broker, limit) => {
                 _ = self.replica_limits.insert(broker, limit)
@@ -231,10 +228,10 @@ impl Annotations {
                 Arc::make_mut(&mut self.reserved_topic_ids).push_back((id, name))
             }
             Annotation::UncleanEpoch(id, index, epoch) => {
-                Arc::make_mut(&mut self.unclean_epochs).entry(id).or_default().insert(index, epoch);
+                self.unclean_epochs.entry(id).or_default().insert(index, epoch);
             }
             Annotation::Trim(id, index, trim) => {
-                Arc::make_mut(&mut self.trims).entry(id).or_default().insert(index, trim);
+                self.trims.entry(id).or_default().insert(index, trim);
             }
             Annotation::HeldMinIsr(id, Some(held)) => _ = self.held_min_isr.insert(id, held),
             Annotation::HeldMinIsr(id, None) => _ = self.held_min_isr.remove(&id),

@@ -95,16 +95,20 @@ fn demote_replicas(
     let is_stale_backup =
         matches!(registration.logs, LogCondition::Intact(of) if Some(of) < served_epoch);
 
-    Elector::new(image, cx).with_fenced(id).change_partitions(image, records, |partition| {
-        if registration.logs == LogCondition::Gone {
-            return mark_lost_records(partition, id).map(|next| next.mark_empty(id));
-        }
-        if is_stale_backup && partition.replicas.len() > 1 {
-            return mark_lost_records(partition, id);
-        }
-        let is_eligible = partition.isr.contains(&id) || partition.elr.contains(&id);
-        is_eligible.then(|| PartitionChange::new(partition).mark_unverified(id))
-    });
+    Elector::new(image, cx).with_fenced(id).change_partitions(
+        image.partitions(),
+        records,
+        |partition| {
+            if registration.logs == LogCondition::Gone {
+                return mark_lost_records(partition, id).map(|next| next.mark_empty(id));
+            }
+            if is_stale_backup && partition.replicas.len() > 1 {
+                return mark_lost_records(partition, id);
+            }
+            let is_eligible = partition.isr.contains(&id) || partition.elr.contains(&id);
+            is_eligible.then(|| PartitionChange::new(partition).mark_unverified(id))
+        },
+    );
 }
 
 /// Changes the partitions whose logs a running broker has reported as truncated.
@@ -167,7 +171,7 @@ pub(super) fn unfence(
     let liveness = contacts.liveness_after(image, &unfenced);
     records.push(Record::Broker(unfenced));
     let elector = Elector::new(image, cx).with_active(broker_ref.broker);
-    elector.change_partitions(image, records, |partition| {
+    elector.change_partitions(image.partitions(), records, |partition| {
         elector
             .needs_leader(partition)
             .then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
@@ -195,7 +199,7 @@ pub(super) fn fence(
     let liveness = contacts.liveness_after(image, &fenced);
     records.push(Record::Broker(fenced));
     let elector = Elector::new(image, cx).with_fenced(broker_ref.broker);
-    elector.change_partitions(image, records, |partition| {
+    elector.change_partitions(image.partitions(), records, |partition| {
         partition
             .isr
             .contains(&broker_ref.broker)
@@ -222,7 +226,7 @@ pub(super) fn begin_shutdown(
     records.push(Record::Broker(stopping));
     let elector = Elector::new(image, cx).with_shutting_down(broker_ref.broker);
     // The broker keeps leading the partitions of which it is the last ISR member.
-    elector.change_partitions(image, records, |partition| {
+    elector.change_partitions(image.partitions(), records, |partition| {
         partition
             .isr
             .contains(&broker_ref.broker)
@@ -245,7 +249,7 @@ pub(super) fn end_shutdown(
     records.push(Record::Broker(Broker { in_controlled_shutdown: false, ..broker.clone() }));
     if !broker.fenced {
         let elector = Elector::new(image, cx).with_active(broker_ref.broker);
-        elector.change_partitions(image, records, |partition| {
+        elector.change_partitions(image.partitions(), records, |partition| {
             elector.needs_leader(partition).then(|| PartitionChange::new(partition))
         });
     }
@@ -266,14 +270,13 @@ pub(super) fn unregister(
     if image.brokers().len() == 1 {
         return Err(ControllerError::LastBroker { id });
     }
-    let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-    if !broker.fenced && partitions.any(|partition| partition.replicas.contains(&id)) {
+    if !broker.fenced && image.replica_lists().any(|(replicas, _)| replicas.contains(&id)) {
         return Err(ControllerError::HasReplicas { id });
     }
 
     records.push(Record::RemoveBroker { id });
     let elector = Elector::new(image, cx).with_fenced(id);
-    elector.change_partitions(image, records, |partition| {
+    elector.change_partitions(image.partitions(), records, |partition| {
         let is_eligible = partition.isr.contains(&id) || partition.elr.contains(&id);
         is_eligible.then(|| PartitionChange::new(partition).remove_unregistered(id))
     });

@@ -36,10 +36,11 @@ impl Capacity {
             .map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 }))
             .collect_map();
 
-        let partitions = image.topics().flat_map(|topic| &topic.partitions);
-        for id in partitions.flat_map(|partition| &partition.replicas) {
-            if let Some(usage) = brokers.get_mut(id) {
-                usage.existing += 1;
+        for (replicas, partitions_count) in image.replica_lists() {
+            for id in replicas {
+                if let Some(usage) = brokers.get_mut(id) {
+                    usage.existing += partitions_count;
+                }
             }
         }
 

@@ -17,7 +17,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{self, Key, Layers, Scope, Settings, Value};
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, default_min_isr};
+use crate::types::{
+    BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, TopicId, default_min_isr,
+};
 
 use super::command::Resource;
 use super::contacts::Liveness;
@@ -141,24 +143,21 @@ impl<'a> Elector<'a> {
         replicas.iter().map(value_of).fold(replicas.len(), usize::min)
     }
 
-    /// Calls `step` for every partition, completes each change that it returns, and appends the
-    /// records. Returns the number of changed partitions.
-    pub(super) fn change_partitions(
+    /// Calls `step` for each of `partitions`, completes each change that it returns, and appends
+    /// the records. Returns the number of changed partitions.
+    pub(super) fn change_partitions<'p>(
         &self,
-        image: &ClusterImage,
+        partitions: impl Iterator<Item = (&'p Topic, PartitionIndex, &'p Partition)>,
         records: &mut Vec<Record>,
         mut step: impl FnMut(&Partition) -> Option<PartitionChange<'_>>,
     ) -> usize {
         let before = records.len();
-        for topic in image.topics() {
-            let mut config = None;
-            for (index, partition) in (0..).zip(&topic.partitions) {
-                let Some(next) = step(partition) else { continue };
-                let config = *config.get_or_insert_with(|| self.config_of(topic));
-                let index = PartitionIndex::new(index).expect("counted from 0");
-                if let Some(partition) = next.build(self, config) {
-                    records.push(Record::Partition { topic: topic.id, index, partition });
-                }
+        let mut configs: BTreeMap<TopicId, ElectionConfig> = BTreeMap::new();
+        for (topic, index, partition) in partitions {
+            let Some(next) = step(partition) else { continue };
+            let config = *configs.entry(topic.id).or_insert_with(|| self.config_of(topic));
+            if let Some(partition) = next.build(self, config) {
+                records.push(Record::Partition { topic: topic.id, index, partition });
             }
         }
         records.len() - before
@@ -372,7 +371,7 @@ impl<'a> PartitionChange<'a> {
     /// Completes a reassignment once all target replicas are in the ISR.
     fn complete_reassignment(&mut self) {
         let target = &mut self.target;
-        if target.adding.is_empty() && target.removing.is_empty() {
+        if !target.is_reassigning() {
             return;
         }
         let staying = target.replicas.iter().filter(|id| !target.removing.contains(id));

@@ -1,12 +1,11 @@
 //! Decides CreateTopics and CreatePartitions. The rules follow Kafka's `ReplicationControlManager`.
 
-use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
 use crate::types::{
-    BrokerId, CollectMap as _, DEFAULT_REPLICATION_FACTOR, OrderBy as _, PartitionIndex, Placement,
-    TopicId, TopicName, limits,
+    BrokerId, DEFAULT_REPLICATION_FACTOR, OrderBy as _, PartitionIndex, Placement, TopicId,
+    TopicName, limits,
 };
 
 use super::capacity::Capacity;
@@ -85,11 +84,8 @@ pub(super) fn topics(
         .fold(0usize, |sum, topic| sum.saturating_add(requested_partitions(topic, cx.config)));
     let mut placement = image.placement();
     let mut capacity = Capacity::of(image);
-    let by_metric_name = TopicsByMetricName::new();
-    let spelling = |name: &str| (name.to_ascii_lowercase(), name.to_owned());
-    let mut spellings: Option<BTreeMap<_, _>> = cx
-        .folds_case
-        .then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect_map());
+    // The names that this request has created, by their lower case.
+    let mut spellings: BTreeMap<String, String> = BTreeMap::new();
 
     let distinct = reject_duplicates(
         topics,
@@ -98,36 +94,38 @@ pub(super) fn topics(
     );
     let mut results = Vec::with_capacity(distinct.len());
     for (name, topic) in distinct {
-        let other = spellings
-            .as_ref()
-            .and_then(|all| all.get(&name.to_ascii_lowercase()))
-            .filter(|other| **other != name);
+        let other = if cx.folds_case { other_spelling(image, &spellings, &name) } else { None };
         let created = match (topic, other) {
             (Err(error), _) => Err(error),
             _ if requested > limits::PARTITIONS_PER_REQUEST_MAX => {
                 Err(ControllerError::TooManyPartitions { requested })
             }
             (Ok(_), Some(other)) => {
-                Err(ControllerError::SameDirectories { name: name.clone(), other: other.clone() })
+                Err(ControllerError::SameDirectories { name: name.clone(), other })
             }
-            (Ok(topic), None) => create_topic(
-                image,
-                topic,
-                &by_metric_name,
-                &mut placement,
-                &mut capacity,
-                cx,
-                records,
-            ),
+            (Ok(topic), None) => {
+                create_topic(image, topic, &mut placement, &mut capacity, cx, records)
+            }
         };
-        if created.is_ok()
-            && let Some(all) = &mut spellings
-        {
-            all.insert(name.to_ascii_lowercase(), name.clone());
+        if created.is_ok() && cx.folds_case {
+            spellings.insert(name.to_ascii_lowercase(), name.clone());
         }
         results.push((name, created));
     }
     results
+}
+
+/// Returns a topic whose name differs from the new `name` only in case.
+fn other_spelling(
+    image: &ClusterImage,
+    created: &BTreeMap<String, String>,
+    name: &str,
+) -> Option<String> {
+    if image.topic(name).is_some() {
+        return None;
+    }
+    let existing = image.names_like(name).find(|other| other.as_str().eq_ignore_ascii_case(name));
+    existing.map(TopicName::to_string).or_else(|| created.get(&name.to_ascii_lowercase()).cloned())
 }
 
 fn requested_partitions(topic: &NewTopic, config: &BrokerConfig) -> usize {
@@ -142,7 +140,6 @@ fn requested_partitions(topic: &NewTopic, config: &BrokerConfig) -> usize {
 fn create_topic(
     image: &ClusterImage,
     topic: &NewTopic,
-    by_metric_name: &TopicsByMetricName,
     placement: &mut Placement<'_>,
     capacity: &mut Capacity,
     cx: &mut DecisionContext<'_>,
@@ -155,7 +152,7 @@ fn create_topic(
         return Ok(already_created(existing));
     }
 
-    let name = validate_name(image, &topic.name, by_metric_name)?;
+    let name = validate_name(image, &topic.name)?;
     let mut settings = validate_configs(image, topic, cx)?;
 
     let placed =
@@ -282,14 +279,7 @@ fn new_partition(
     ))
 }
 
-/// The topics with `.` or `_` in their names, keyed by their metric names. Built on first use.
-type TopicsByMetricName = OnceCell<BTreeMap<String, TopicName>>;
-
-fn validate_name(
-    image: &ClusterImage,
-    name: &str,
-    by_metric_name: &TopicsByMetricName,
-) -> Result<TopicName, ControllerError> {
+fn validate_name(image: &ClusterImage, name: &str) -> Result<TopicName, ControllerError> {
     let valid = TopicName::new(name)?;
     if name == "__cluster_metadata" {
         return Err(ControllerError::Reserved { name: name.to_owned() });
@@ -298,15 +288,9 @@ fn validate_name(
         return Err(ControllerError::Exists { name: name.to_owned() });
     }
 
-    let metric_name = |name: &str| name.contains(['.', '_']).then(|| name.replace('.', "_"));
-    let all = || {
-        image
-            .topics()
-            .filter_map(|topic| Some((metric_name(topic.name.as_str())?, topic.name.clone())))
-            .collect_map()
-    };
-    if let Some(other) = metric_name(name).and_then(|own| by_metric_name.get_or_init(all).get(&own))
-    {
+    let metric_name = name.replace('.', "_");
+    let collides = |other: &&TopicName| other.as_str().replace('.', "_") == metric_name;
+    if let Some(other) = image.names_like(name).find(collides) {
         return Err(ControllerError::Collision { name: name.to_owned(), other: other.clone() });
     }
     Ok(valid)

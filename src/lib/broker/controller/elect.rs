@@ -121,7 +121,7 @@ pub(super) fn balance(
 
     let elector = Elector::new(image, cx);
     let mut moved_count = 0;
-    elector.change_partitions(image, records, |partition| {
+    elector.change_partitions(image.partitions(), records, |partition| {
         let preferred = partition.replicas.first().filter(|id| {
             partition.leader != Some(**id)
                 && counts.contains_key(id)
@@ -164,7 +164,7 @@ pub(super) fn after_config_change(
 
     let after = image.after(records);
     let elector = Elector::new(&after, cx);
-    elector.change_partitions(&after, records, |partition| {
+    elector.change_partitions(after.unsettled_partitions(), records, |partition| {
         (partition.leader.is_none() || !partition.elr.is_empty())
             .then(|| PartitionChange::new(partition))
     });

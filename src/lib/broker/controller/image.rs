@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::OrdMap;
+
 use crate::config::Settings;
+use crate::types::persistent::{changed_keys, update_or_remove};
 use crate::types::{
     BrokerEpoch, BrokerId, DEFAULT_REPLICATION_FACTOR, Host, LeaderEpoch, PartitionIndex,
     Placement, ProducerId, TopicId, TopicName, Uuid,
@@ -13,6 +16,7 @@ use super::access::Access;
 use super::annotations::{Annotation, Annotations};
 use super::command::Resource;
 use super::record::Record;
+use super::topic_index::{TopicIndex, folded};
 
 /// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,6 +130,11 @@ impl Partition {
         self.replicas.contains(&id) && !self.isr.contains(&id) && !self.adding.contains(&id)
     }
 
+    /// Whether a reassignment is in progress.
+    pub(super) fn is_reassigning(&self) -> bool {
+        !self.adding.is_empty() || !self.removing.is_empty()
+    }
+
     /// Returns the number of replicas before or after the reassignment in progress, whichever is
     /// lower. The default of `min.insync.replicas` follows it, so no write waits for a new replica.
     pub(crate) fn replication_factor(&self) -> usize {
@@ -167,6 +176,11 @@ impl Topic {
         self.partitions.get(usize::try_from(index.get()).ok()?).map(Arc::as_ref)
     }
 
+    /// Returns the partitions with their indexes.
+    pub(super) fn indexed_partitions(&self) -> impl Iterator<Item = (PartitionIndex, &Partition)> {
+        (0..).filter_map(PartitionIndex::new).zip(self.partitions.iter().map(Arc::as_ref))
+    }
+
     /// Returns the lowest replication factor of its partitions.
     pub(crate) fn replication_factor(&self) -> usize {
         self.partitions.iter().map(|partition| partition.replication_factor()).min().unwrap_or(0)
@@ -178,17 +192,21 @@ impl Topic {
     }
 }
 
-/// The cluster metadata at one point in the metadata log. Clones share topics, so they are cheap.
+/// The cluster metadata at one point in the metadata log.
+///
+/// Whatever grows with topics, groups or users is in persistent maps. A clone shares them, and a
+/// record copies only the path to the entry that it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterImage {
     cluster_id: Uuid,
     brokers: BTreeMap<BrokerId, Broker>,
     departed: BTreeSet<BrokerId>,
-    topics: BTreeMap<TopicName, Arc<Topic>>,
-    names: BTreeMap<TopicId, TopicName>,
-    settings: BTreeMap<Resource, Settings>,
+    topics: OrdMap<TopicName, Arc<Topic>>,
+    names: OrdMap<TopicId, TopicName>,
+    index: TopicIndex,
+    settings: OrdMap<Resource, Arc<Settings>>,
     producer_id_next: i64,
-    access: Arc<Access>,
+    access: Access,
     annotations: Annotations,
 }
 
@@ -210,12 +228,21 @@ impl ClusterImage {
             rack: broker.rack.as_deref(),
             is_active: broker.is_active(),
         });
-        Placement::new(
-            hosts,
-            self.topics()
-                .flat_map(|topic| &topic.partitions)
-                .map(|partition| &partition.replicas[..]),
-        )
+        let mut placement = Placement::new(hosts, std::iter::empty());
+        for (replicas, partitions_count) in self.replica_lists() {
+            placement.add_partitions(replicas, partitions_count);
+        }
+        placement
+    }
+
+    /// Returns each distinct replica list, with the number of partitions that have it.
+    pub(crate) fn replica_lists(&self) -> impl Iterator<Item = (&[BrokerId], usize)> {
+        self.index.replica_lists.iter().map(|(replicas, count)| (&replicas[..], *count))
+    }
+
+    /// Returns the number of partitions of all topics.
+    pub(crate) fn partitions_count(&self) -> usize {
+        self.index.partitions_count
     }
 
     /// Returns the replication factor of a new topic, if no config sets it.
@@ -243,7 +270,7 @@ impl ClusterImage {
     /// Returns the topics in name order, starting at `name`.
     pub fn topics_from<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Arc<Topic>> + use<'a> {
         self.topics
-            .range::<str, _>((std::ops::Bound::Included(name), std::ops::Bound::Unbounded))
+            .range::<_, str>((std::ops::Bound::Included(name), std::ops::Bound::Unbounded))
             .map(|(_, topic)| topic)
     }
 
@@ -257,19 +284,54 @@ impl ClusterImage {
         self.topics.get(self.names.get(&id)?)
     }
 
+    /// Returns, in order, the names of the topics that were created, changed or deleted since the
+    /// image `before`. The cost follows the number of changes.
+    pub(crate) fn topics_changed_since<'a>(
+        &'a self,
+        before: &'a ClusterImage,
+    ) -> impl Iterator<Item = &'a TopicName> {
+        changed_keys(&before.topics, &self.topics)
+    }
+
+    /// Like [`Self::topics_changed_since`], for the dynamic configs of all other resources.
+    pub(crate) fn resources_changed_since<'a>(
+        &'a self,
+        before: &'a ClusterImage,
+    ) -> impl Iterator<Item = &'a Resource> {
+        changed_keys(&before.settings, &self.settings)
+    }
+
+    /// Returns the topic names that differ from `name` at most in case, or in `.` and `_`.
+    pub(super) fn names_like<'a>(
+        &'a self,
+        name: &str,
+    ) -> impl Iterator<Item = &'a TopicName> + use<'a> {
+        let key = folded(name);
+        let plain = self.topic(&key).map(|topic| &topic.name);
+        self.index.names_folding_to(&key).chain(plain)
+    }
+
+    /// Returns all partitions, in topic order.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = (&Topic, PartitionIndex, &Partition)> {
+        self.topics().map(Arc::as_ref).flat_map(|topic: &Topic| {
+            topic.indexed_partitions().map(move |(index, partition)| (topic, index, partition))
+        })
+    }
+
+    /// Returns the partitions that are offline, have eligible leader replicas or are being
+    /// reassigned, in topic order. It does not visit the others.
+    pub(super) fn unsettled_partitions(
+        &self,
+    ) -> impl Iterator<Item = (&Topic, PartitionIndex, &Partition)> {
+        self.index.unsettled.iter().map(|(name, index)| {
+            let topic: &Topic = self.topics.get(name).expect("only existing topics are indexed");
+            (topic, *index, topic.partition(*index).expect("partitions are never removed"))
+        })
+    }
+
     /// Returns the partitions that are being reassigned, in topic order.
     pub fn reassignments(&self) -> impl Iterator<Item = (&Topic, PartitionIndex, &Partition)> {
-        let all = self.topics().flat_map(|topic| {
-            (0..)
-                .zip(&topic.partitions)
-                .map(|(index, partition)| (topic.as_ref(), index, partition))
-        });
-        let moving = all.filter(|(_, _, partition)| {
-            !partition.adding.is_empty() || !partition.removing.is_empty()
-        });
-        moving.map(|(topic, index, partition)| {
-            (topic, PartitionIndex::new(index).expect("counted from 0"), partition.as_ref())
-        })
+        self.unsettled_partitions().filter(|(_, _, partition)| partition.is_reassigning())
     }
 
     /// Returns the dynamic configs of a resource, which are empty if it has none or does not exist.
@@ -278,7 +340,7 @@ impl ClusterImage {
         match resource {
             Resource::Topic(name) => self.topic(name).map_or(&NONE, |topic| &topic.settings),
             Resource::Broker(_) | Resource::Cluster | Resource::Group(_) => {
-                self.settings.get(resource).unwrap_or(&NONE)
+                self.settings.get(resource).map_or(&NONE, Arc::as_ref)
             }
         }
     }
@@ -293,8 +355,8 @@ impl ClusterImage {
         ProducerId::new(self.producer_id_next).expect("it only grows, from 0")
     }
 
-    /// Returns the credentials, quotas and ACLs. Images share the `Arc` until one of them changes.
-    pub fn access(&self) -> &Arc<Access> {
+    /// Returns the credentials, quotas and ACLs.
+    pub fn access(&self) -> &Access {
         &self.access
     }
 
@@ -350,46 +412,46 @@ impl ClusterImage {
                 let before = self.topics.insert(name.clone(), Arc::new(topic));
                 assert!(before.is_none(), "a topic is removed before its name is used again");
                 self.names.insert(*id, name.clone());
+                self.index.add_topic(name);
             }
             Record::Partition { topic, index, partition } => {
-                let partitions = &mut self.topic_mut(*topic).partitions;
-                let at = usize::try_from(index.get()).expect("not negative");
-                assert!(at <= partitions.len(), "partitions are made in order");
-                match partitions.get_mut(at) {
-                    Some(slot) => *slot = Arc::new(partition.clone()),
-                    None => partitions.push(Arc::new(partition.clone())),
-                }
+                self.set_partition(*topic, *index, partition)
             }
             Record::RemoveTopic { id } => {
                 let name = self.names.remove(id).expect("only a topic that is there is removed");
-                self.topics.remove(&name);
+                let topic = self.topics.remove(&name).expect("both maps hold the same topics");
+                self.index.remove_topic(&topic);
                 self.annotations.apply(Annotation::DeletedTopic(*id, name));
             }
             Record::TopicSetting { topic, name, value } => {
                 set_or_remove(&mut self.topic_mut(*topic).settings, name, value.as_deref())
             }
             Record::Setting { resource, name, value } => {
-                let settings = self.settings.entry(resource.clone()).or_default();
-                set_or_remove(settings, name, value.as_deref());
-                if settings.is_empty() {
-                    self.settings.remove(resource);
-                }
+                update_or_remove(&mut self.settings, resource, |settings| {
+                    set_or_remove(Arc::make_mut(settings), name, value.as_deref())
+                })
             }
             Record::ProducerIds { next } => self.producer_id_next = next.get(),
             Record::Credential { user, mechanism, credential } => {
-                Arc::make_mut(&mut self.access).set_credential(
-                    user,
-                    *mechanism,
-                    credential.as_ref(),
-                );
+                self.access.set_credential(user, *mechanism, credential.as_ref())
             }
-            Record::Quota { entity, key, quota } => {
-                Arc::make_mut(&mut self.access).set_quota(entity, *key, *quota)
-            }
-            Record::Acl { acl, is_there: exists } => {
-                Arc::make_mut(&mut self.access).set_acl(acl, *exists)
-            }
+            Record::Quota { entity, key, quota } => self.access.set_quota(entity, *key, *quota),
+            Record::Acl { acl, is_there: true } => self.access.acls.insert(acl),
+            Record::Acl { acl, is_there: false } => self.access.acls.remove(acl),
         }
+    }
+
+    fn set_partition(&mut self, id: TopicId, index: PartitionIndex, partition: &Partition) {
+        let topic = self.topic_mut(id);
+        let at = usize::try_from(index.get()).expect("not negative");
+        assert!(at <= topic.partitions.len(), "partitions are made in order");
+        let old = topic.partitions.get(at).cloned();
+        match topic.partitions.get_mut(at) {
+            Some(slot) => *slot = Arc::new(partition.clone()),
+            None => topic.partitions.push(Arc::new(partition.clone())),
+        }
+        let name = topic.name.clone();
+        self.index.replace_partition(&name, index, old.as_deref(), Some(partition));
     }
 
     /// Returns the image that `records` produce.
@@ -414,12 +476,8 @@ impl ClusterImage {
 
         for topic in self.topics.values() {
             records.push(Record::Topic { name: topic.name.clone(), id: topic.id });
-            records.extend(topic.partitions.iter().zip(0..).map(|(partition, index)| {
-                Record::Partition {
-                    topic: topic.id,
-                    index: PartitionIndex::new(index).expect("counted from 0"),
-                    partition: Partition::clone(partition),
-                }
+            records.extend(topic.indexed_partitions().map(|(index, partition)| {
+                Record::Partition { topic: topic.id, index, partition: partition.clone() }
             }));
             records.extend(topic.settings.iter().map(|(name, value)| Record::TopicSetting {
                 topic: topic.id,

@@ -36,9 +36,10 @@ mod size;
 pub(crate) mod stale_entry;
 #[cfg(test)]
 mod tests;
+mod topic_index;
 mod unclean;
 
-pub use access::{Access, CredentialChange, CredentialError, QuotaChange, SaltedPassword};
+pub use access::{CredentialChange, CredentialError, QuotaChange, SaltedPassword};
 pub(crate) use annotations::{Annotation, QuorumRole, Trim};
 pub use command::{
     Assignment, BrokerRef, Command, ConfigChange, ConfigUpdate, Election, IsrChange, LogCondition,

@@ -117,7 +117,7 @@ fn start(
 }
 
 fn cancel(current: &Partition) -> Result<PartitionChange<'_>, ControllerError> {
-    if current.adding.is_empty() && current.removing.is_empty() {
+    if !current.is_reassigning() {
         return Err(ControllerError::NoReassignment);
     }
     Ok(PartitionChange::new(current).with_replicas(

@@ -160,30 +160,27 @@ impl Trigger {
         };
 
         let mut selected = Vec::new();
-        for topic in image.topics() {
-            for (index, partition) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
-                let key = (topic.name.as_str(), index.get());
-                let is_selected = || named.as_ref().is_none_or(|named| named.contains(&key));
-                if partition.leader.is_some() || !is_selected() {
-                    continue;
-                }
+        for (topic, index, partition) in image.unsettled_partitions() {
+            let key = (topic.name.as_str(), index.get());
+            let is_selected = || named.as_ref().is_none_or(|named| named.contains(&key));
+            if partition.leader.is_some() || !is_selected() {
+                continue;
+            }
 
-                let active = partition
-                    .replicas
-                    .iter()
-                    .filter_map(|id| image.broker(*id))
-                    .filter(|broker| broker.is_active());
-                let candidates: Vec<BrokerRef> = active
-                    .map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch })
-                    .collect();
-                if !candidates.is_empty() {
-                    selected.push(OfflinePartition {
-                        topic: topic.id,
-                        index,
-                        leader_epoch: partition.leader_epoch,
-                        candidates,
-                    });
-                }
+            let active = partition
+                .replicas
+                .iter()
+                .filter_map(|id| image.broker(*id))
+                .filter(|broker| broker.is_active());
+            let candidates: Vec<BrokerRef> =
+                active.map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch }).collect();
+            if !candidates.is_empty() {
+                selected.push(OfflinePartition {
+                    topic: topic.id,
+                    index,
+                    leader_epoch: partition.leader_epoch,
+                    candidates,
+                });
             }
         }
         selected

@@ -80,14 +80,14 @@ impl Connections {
         let mut checked = None;
         loop {
             let image = Arc::clone(&snapshots.borrow_and_update().image);
-            let access = image.access();
-            if !checked.as_ref().is_some_and(|checked| Arc::ptr_eq(checked, access)) {
+            let credentials = &image.access().credentials;
+            if !checked.as_ref().is_some_and(|checked| Arc::ptr_eq(checked, credentials)) {
                 let sessions: Vec<_> =
                     self.open().sockets.values().map(|(_, session)| Arc::clone(session)).collect();
                 for session in sessions {
                     session.check(&image);
                 }
-                checked = Some(Arc::clone(access));
+                checked = Some(Arc::clone(credentials));
             }
             drop(image);
             let changed = snapshots.changed().await;

@@ -315,12 +315,22 @@ impl Metadata {
         }
     }
 
+    /// Reads the effective config again if `image` changes this node's dynamic configs.
+    fn update_config(&self, image: &ClusterImage) {
+        let published = self.image();
+        let before = self.layers(&published);
+        let after = self.layers(image);
+        if before.node != after.node || before.cluster != after.cluster {
+            let config = Arc::new(BrokerConfig::read(&after));
+            *self.config.write().unwrap_or_else(poisoned) = config;
+        }
+    }
+
     /// Publishes the applied index, and the image if it has changed.
     pub fn show(&self, image: Option<&ClusterImage>, index: u64) {
         if let Some(image) = image {
             self.record_fenced(image);
-            let settings = Arc::new(BrokerConfig::read(&self.layers(image)));
-            *self.config.write().unwrap_or_else(poisoned) = settings;
+            self.update_config(image);
         }
         let image = image.map(|image| Arc::new(image.clone()));
         self.snapshot.send_modify(|snapshot| {

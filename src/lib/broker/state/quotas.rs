@@ -2,44 +2,33 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::broker::controller::Access;
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::security::{QuotaTracker, Windows};
+use crate::security::{self, QuotaTracker, Windows};
 use crate::types::Tick;
 
 /// The client quotas and their usage on this node.
 pub struct Quotas {
     in_force: AtomicBool,
-    state: Mutex<State>,
-}
-
-pub(crate) struct State {
-    pub ledger: QuotaTracker,
-    access: Arc<Access>,
+    ledger: Mutex<QuotaTracker>,
 }
 
 impl Quotas {
     /// Creates a ledger without quotas.
     pub fn new(windows: Windows) -> Quotas {
-        let state = State { ledger: QuotaTracker::new(windows), access: Arc::default() };
-        Quotas { in_force: AtomicBool::new(false), state: Mutex::new(state) }
+        Quotas { in_force: AtomicBool::new(false), ledger: Mutex::new(QuotaTracker::new(windows)) }
     }
 
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.locked()
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, QuotaTracker> {
+        self.ledger.locked()
     }
 
     /// Applies the quotas of a new metadata image.
-    pub fn follow(&self, access: &Arc<Access>) {
-        let mut state = self.state();
-        if !Arc::ptr_eq(&state.access, access) {
-            state.access = Arc::clone(access);
-            state.ledger.set(access.quotas.clone());
-            self.in_force.store(!access.quotas.is_empty(), Ordering::Relaxed);
-        }
+    pub fn follow(&self, quotas: &security::Quotas) {
+        self.ledger().set(quotas.clone());
+        self.in_force.store(!quotas.is_empty(), Ordering::Relaxed);
     }
 
     /// Returns whether any quota is configured.
@@ -52,12 +41,12 @@ impl Quotas {
         if !self.in_force() {
             return Duration::ZERO;
         }
-        Duration::from_millis(self.state().ledger.connect(now, from))
+        Duration::from_millis(self.ledger().connect(now, from))
     }
 
     /// Charges accepted connections to the broker-wide rate limit, and returns how long to wait
     /// before the next accept.
     pub fn taken(&self, now: Tick, per_second: u32, connections: u32) -> Duration {
-        Duration::from_millis(self.state().ledger.taken(now, per_second.into(), connections.into()))
+        Duration::from_millis(self.ledger().taken(now, per_second.into(), connections.into()))
     }
 }

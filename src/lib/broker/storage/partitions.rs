@@ -6,13 +6,15 @@ mod journal;
 mod maintenance;
 mod start_markers;
 mod startup;
+mod table;
 #[cfg(test)]
 mod tests;
 mod unopened;
 
 pub use startup::{Deletions, IncompleteLogs};
+pub use table::{Table, Topic};
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
@@ -45,49 +47,6 @@ use super::replication::Replication;
 use super::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use checkpoints::{CheckpointedOffsets, Checkpoints, DirectoryScan};
 use unopened::{Cause, Unopened};
-
-/// A topic's partitions on this node.
-#[derive(Debug)]
-pub struct Topic {
-    /// The topic name.
-    pub name: TopicName,
-    /// The topic id.
-    pub id: TopicId,
-    /// The partitions by index. An entry is `None` if this node has no open replica of that
-    /// partition.
-    pub partitions: Vec<Option<Arc<Partition>>>,
-}
-
-impl Topic {
-    /// Returns this node's replica of a partition. `index` may be any value from a request.
-    pub fn partition(&self, index: i32) -> Option<&Arc<Partition>> {
-        self.partitions.get(usize::try_from(index).ok()?)?.as_ref()
-    }
-}
-
-/// An immutable snapshot of the topics and of this node's replicas.
-#[derive(Debug, Default)]
-pub struct Table {
-    by_name: HashMap<TopicName, Arc<Topic>>,
-    by_id: HashMap<TopicId, Arc<Topic>>,
-}
-
-impl Table {
-    /// Looks up a topic by name.
-    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
-        self.by_name.get(name)
-    }
-
-    /// Looks up a topic by id.
-    pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
-        self.by_id.get(&id)
-    }
-
-    /// Returns all replicas on this node, in no particular order.
-    pub fn partitions(&self) -> impl Iterator<Item = &Arc<Partition>> {
-        self.by_name.values().flat_map(|topic| topic.partitions.iter().flatten())
-    }
-}
 
 /// Newly opened partitions, by topic id and index.
 type Opened = HashMap<(TopicId, i32), Arc<Partition>>;
@@ -131,7 +90,7 @@ struct Shared {
 /// topics be skipped.
 #[derive(Default)]
 struct Reconciled {
-    topics: HashMap<TopicId, Arc<controller::Topic>>,
+    image: ClusterImage,
     active: BTreeMap<BrokerId, BrokerEpoch>,
     node: Option<BrokerConfig>,
     /// The dynamic configs of this broker and of the cluster.
@@ -193,12 +152,22 @@ impl Reconciled {
         has_changed
     }
 
-    /// Returns the topics that `image` no longer has. All its topics must have been added already.
+    /// Returns the topics that `image` no longer has.
     fn deleted_in(&self, image: &ClusterImage) -> Vec<TopicId> {
-        if self.topics.len() == image.topics().len() {
-            return Vec::new();
-        }
-        self.topics.keys().copied().filter(|id| image.topic_by_id(*id).is_none()).collect()
+        let changed = image.topics_changed_since(&self.image);
+        let ids = changed.filter_map(|name| Some(self.image.topic(name.as_str())?.id));
+        ids.filter(|id| image.topic_by_id(*id).is_none()).collect()
+    }
+
+    /// Returns the topics of `image` that are new, changed or `retried`, in name order.
+    fn changed_in<'a>(
+        &self,
+        image: &'a ClusterImage,
+        retried: impl Iterator<Item = TopicId>,
+    ) -> Vec<&'a Arc<controller::Topic>> {
+        let mut names: BTreeSet<&TopicName> = image.topics_changed_since(&self.image).collect();
+        names.extend(retried.filter_map(|id| Some(&image.topic_by_id(id)?.name)));
+        names.into_iter().filter_map(|name| image.topic(name.as_str())).collect()
     }
 
     /// Computes the log config of a topic from the reconciled broker configs.
@@ -447,6 +416,7 @@ impl Partitions {
         }
 
         self.remove_unassigned(target.image);
+        let deleted = reconciled.deleted_in(target.image);
         let changed = self.diff(&mut reconciled, target);
         let old = self.table();
         self.delete_replaced_topics(&changed, &old);
@@ -455,11 +425,11 @@ impl Partitions {
         let (opened, mut outcome) =
             self.open_missing(&missing, &old, &reconciled, target.clock, checkpointed);
         self.record_attempts(&missing, &opened);
-        let removed = self.update_table(&mut reconciled, target, &changed, &opened, &old);
+        let removed = self.update_table(&deleted, &changed, &opened, &old);
         let table = self.table();
         let tick = target.clock.tick();
         for change in &changed {
-            let Some(entry) = table.by_id.get(&change.topic.id) else { continue };
+            let Some(entry) = table.topic_by_id(change.topic.id) else { continue };
             self.apply_change(entry, change, &reconciled, target.image, tick);
             self.notify_leader_change(change.topic.name.as_str());
         }
@@ -576,18 +546,15 @@ impl Partitions {
             Some(node) if !config_changed => node,
             Some(_) | None => BrokerConfig::read(&target.layers),
         };
+        let topics = if brokers_changed || config_changed {
+            target.image.topics().collect()
+        } else {
+            reconciled.changed_in(target.image, retriable.keys().copied())
+        };
         let mut changed = Vec::new();
-        for topic in target.image.topics() {
-            let before = reconciled.topics.get(&topic.id);
+        for topic in topics {
+            let before = reconciled.image.topic_by_id(topic.id);
             let retried = retriable.remove(&topic.id).unwrap_or_default();
-            if !brokers_changed
-                && !config_changed
-                && retried.is_empty()
-                && before.is_some_and(|before| Arc::ptr_eq(before, topic))
-            {
-                continue;
-            }
-
             let mut indexes = Vec::new();
             for (i, partition) in topic.partitions.iter().enumerate() {
                 let old = before.and_then(|before| before.partitions.get(i));
@@ -606,9 +573,7 @@ impl Partitions {
             changed.push(TopicChange { topic, indexes, config });
         }
 
-        reconciled
-            .topics
-            .extend(changed.iter().map(|changed| (changed.topic.id, Arc::clone(changed.topic))));
+        reconciled.image = target.image.clone();
         reconciled.node = Some(node);
         changed
     }
@@ -617,8 +582,7 @@ impl Partitions {
     /// assigned here. Returns the removed ones.
     fn update_table(
         &self,
-        reconciled: &mut Reconciled,
-        target: &ReconcileTarget<'_>,
+        deleted: &[TopicId],
         changed: &[TopicChange<'_>],
         opened: &Opened,
         old: &Table,
@@ -626,7 +590,7 @@ impl Partitions {
         let mut unassigned = Vec::new();
         let mut entries = Vec::new();
         for TopicChange { topic, .. } in changed {
-            let before = old.by_id.get(&topic.id);
+            let before = old.topic_by_id(topic.id);
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for (index, partition) in (0..).zip(&topic.partitions) {
                 let present = before
@@ -641,32 +605,24 @@ impl Partitions {
             }
 
             if !before.is_some_and(|before| are_same_replicas(&before.partitions, &partitions)) {
-                entries.push(Arc::new(Topic {
-                    name: topic.name.clone(),
-                    id: topic.id,
-                    partitions,
-                }));
+                entries.push(Topic { name: topic.name.clone(), id: topic.id, partitions });
             }
         }
 
-        let removed = reconciled.deleted_in(target.image);
-        if entries.is_empty() && removed.is_empty() {
+        if entries.is_empty() && deleted.is_empty() {
             return unassigned;
         }
 
-        let mut new = Table { by_name: old.by_name.clone(), by_id: old.by_id.clone() };
-        for id in removed {
-            reconciled.topics.remove(&id);
-            if let Some(topic) = new.by_id.remove(&id) {
-                new.by_name.remove(&topic.name);
-                self.deleted_topics().push((topic.name.clone(), id));
+        let mut new = old.clone();
+        for id in deleted {
+            if let Some(topic) = new.remove(*id) {
+                self.deleted_topics().push((topic.name.clone(), *id));
                 unassigned.extend(topic.partitions.iter().flatten().cloned());
             }
         }
 
         for entry in entries {
-            new.by_name.insert(entry.name.clone(), Arc::clone(&entry));
-            new.by_id.insert(entry.id, entry);
+            new.insert(entry);
         }
         *self.shared.table.write().unwrap_or_else(poisoned) = Arc::new(new);
         unassigned
@@ -683,7 +639,7 @@ impl Partitions {
         let mut missing = Vec::new();
         for TopicChange { topic, indexes, config } in changed {
             let topic = *topic;
-            let before = old.by_id.get(&topic.id);
+            let before = old.topic_by_id(topic.id);
             let mut shared = config.clone();
             for index in indexes.iter().filter_map(|i| PartitionIndex::new(i32::try_from(*i).ok()?))
             {

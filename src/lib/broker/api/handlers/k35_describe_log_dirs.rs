@@ -59,16 +59,15 @@ pub async fn handle(
 
 /// Returns the sizes of the requested replicas, or of all, ordered by topic and partition.
 fn describe_topics(table: &Table, requested: Option<&[RequestTopic]>) -> Vec<ResponseTopic> {
-    let requested = requested.map(requested_partitions);
+    let replica = |(name, index): (&str, i32)| table.topic(name)?.partition(index);
+    let replicas: Vec<_> = match requested {
+        Some(topics) => requested_partitions(topics).into_iter().filter_map(replica).collect(),
+        None => table.partitions().collect(),
+    };
     let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
-    for partition in table.partitions() {
+    for partition in replicas {
         let name = partition.tp().topic.as_str();
         let index = partition.tp().partition.get();
-        if let Some(requested) = &requested
-            && !requested.contains(&(name, index))
-        {
-            continue;
-        }
         let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) else { continue };
         let row = ResponsePartition {
             partition_index: index,

@@ -81,8 +81,7 @@ impl<'a> SessionRequest<'a> {
         validate_member_id(&key.member)?;
         let config = cx.node.group_service.share_config(group);
         let is_final = update.epoch == CLOSE_EPOCH;
-        let cluster_partitions =
-            || cx.node.image().topics().map(|topic| topic.partitions.len()).sum();
+        let cluster_partitions = || cx.node.image().partitions_count();
         let added = cx.node.share_service.sessions().update(
             &key,
             update,

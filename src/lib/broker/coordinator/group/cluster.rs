@@ -1,24 +1,24 @@
 //! The part of the cluster metadata that the group coordinator uses: topics, group configs and
 //! ACLs.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use imbl::OrdMap;
 
 use crate::security::{AclOperation, Acls, Authorizer, Requester, ResourceKind};
+use crate::types::persistent::changed_keys;
 use crate::types::{GroupId, PartitionIndex, TopicId, TopicName};
 
 /// A partition, identified by its topic id and index.
 pub type TopicIdPartition = (TopicId, PartitionIndex);
 
-/// A snapshot of the cluster metadata that affects groups.
+/// A snapshot of the cluster metadata that affects groups. Clones share their unchanged entries.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterView {
-    topics: BTreeMap<TopicName, (TopicId, i32)>,
-    names: BTreeMap<TopicId, TopicName>,
+    topics: OrdMap<TopicName, (TopicId, i32)>,
+    names: OrdMap<TopicId, TopicName>,
     /// The config of groups that have no overrides.
     pub rules: ConsumerGroupConfig,
     /// The configs of groups that have overrides.
-    pub group_configs: BTreeMap<GroupId, ConsumerGroupConfig>,
+    pub group_configs: OrdMap<GroupId, ConsumerGroupConfig>,
     /// Limits the topics that a regex subscription can match. `None` if authorization is disabled.
     pub authorization: Option<Authorization>,
 }
@@ -29,7 +29,7 @@ pub struct Authorization {
     /// The authorizer.
     pub authorizer: Authorizer,
     /// The ACLs that it evaluates.
-    pub acls: Arc<Acls>,
+    pub acls: Acls,
 }
 
 /// A group's `consumer.*` configs, which apply to the consumer protocol (KIP-848). All values are
@@ -57,18 +57,17 @@ impl Default for ConsumerGroupConfig {
 }
 
 impl ClusterView {
-    /// Returns a view without topics.
-    pub fn new(
-        config: ConsumerGroupConfig,
-        group_configs: BTreeMap<GroupId, ConsumerGroupConfig>,
-    ) -> ClusterView {
-        ClusterView { rules: config, group_configs, ..ClusterView::default() }
-    }
-
     /// Adds a topic.
     pub fn add_topic(&mut self, name: TopicName, id: TopicId, partitions_count: i32) {
         self.names.insert(id, name.clone());
         self.topics.insert(name, (id, partitions_count));
+    }
+
+    /// Removes a topic, if it exists.
+    pub fn remove_topic(&mut self, name: &str) {
+        if let Some((id, _)) = self.topics.remove(name) {
+            self.names.remove(&id);
+        }
     }
 
     /// Returns a topic's id and partition count.
@@ -88,20 +87,7 @@ impl ClusterView {
 
     /// Returns the topics that were created, deleted, recreated or given more partitions.
     pub(super) fn changed_since(&self, before: &ClusterView) -> Vec<TopicName> {
-        let mut changed = Vec::new();
-        // Merge the two sorted maps.
-        let mut known = before.topics.iter().peekable();
-        for (name, topic) in &self.topics {
-            while let Some((removed, _)) = known.next_if(|(known, _)| *known < name) {
-                changed.push(removed.clone());
-            }
-            let same_name = known.next_if(|(known, _)| *known == name);
-            if same_name.is_none_or(|(_, previous)| previous != topic) {
-                changed.push(name.clone());
-            }
-        }
-        changed.extend(known.map(|(removed, _)| removed.clone()));
-        changed
+        changed_keys(&before.topics, &self.topics).cloned().collect()
     }
 
     /// Resolves a topic name and index to a partition, if it exists.

@@ -498,8 +498,7 @@ impl Groups {
         let in_flight = cx.appends.offsets();
         let mut records = Vec::new();
         for group in groups.values() {
-            let held: BTreeSet<&TopicName> =
-                group.offsets.topics().map(|(topic, _)| topic).collect();
+            let held = group.offsets.topics_among(&ids_by_name);
             let deleted = held
                 .into_iter()
                 .filter_map(|topic| Some(iter::repeat(topic).zip(ids_by_name.get(topic)?)));

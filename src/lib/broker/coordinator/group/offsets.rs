@@ -99,6 +99,23 @@ impl Offsets {
         all.filter(move |topic| before.replace(*topic) != Some(*topic))
     }
 
+    /// Returns the keys of `topics` for which there is a committed or staged offset. Walks the
+    /// smaller of the two maps.
+    pub(super) fn topics_among<'a, T>(
+        &'a self,
+        topics: &BTreeMap<&'a TopicName, T>,
+    ) -> BTreeSet<&'a TopicName> {
+        let staged = self.staged.partitions().map(|at| &at.topic);
+        let mut found: BTreeSet<&TopicName> =
+            staged.filter(|name| topics.contains_key(name)).collect();
+        if topics.len() < self.by_topic.len() {
+            found.extend(topics.keys().copied().filter(|name| self.by_topic.contains_key(*name)));
+        } else {
+            found.extend(self.by_topic.keys().filter(|name| topics.contains_key(name)));
+        }
+        found
+    }
+
     /// Returns the partitions that have a committed or staged offset.
     pub(super) fn partitions(&self) -> BTreeSet<TopicPartition> {
         let set = self

@@ -751,7 +751,7 @@ fn authorization(text: &str) -> Authorization {
     for (user, topic) in text.split(',').filter_map(|one| one.split_once('/')) {
         acls.insert(&Acl::parse_for_test(&format!("allow {user} * describe topic {topic}")));
     }
-    Authorization { authorizer: Authorizer::default(), acls: acls.into() }
+    Authorization { authorizer: Authorizer::default(), acls }
 }
 
 fn partition(text: &str) -> TopicPartition {

@@ -1,22 +1,27 @@
 //! Derives what group coordinators need from the cluster metadata: topics, per-group configs and
 //! ACLs. All coordinators of a node share the result.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::broker::controller::{ClusterImage, Resource};
 use crate::broker::coordinator::group::{Authorization, ClusterView, ConsumerGroupConfig};
 use crate::broker::runtime::lock::MutexExt as _;
-use crate::config::{GroupConsumerConfig, Scope, Settings, Value, key};
-use crate::security::Authorizer;
-use crate::types::{CollectMap as _, GroupId};
+use crate::config::{BrokerConfig, GroupConsumerConfig, Layers, Scope, Settings, Value, key};
 
 use super::GroupService;
 
-/// The latest cluster view, and the image from which it was built.
+/// The latest cluster view.
 #[derive(Default)]
 pub(super) struct ViewCache {
-    newest: Mutex<(Arc<ClusterImage>, Arc<ClusterView>)>,
+    newest: Mutex<BuiltView>,
+}
+
+/// A view, and the inputs from which it was built.
+#[derive(Default)]
+struct BuiltView {
+    image: Arc<ClusterImage>,
+    config: Option<Arc<BrokerConfig>>,
+    view: Arc<ClusterView>,
 }
 
 impl ViewCache {
@@ -26,50 +31,81 @@ impl ViewCache {
         let mut newest = self.newest.locked();
         // Read the image under the lock, so that a thread that waited for the lock cannot install
         // an older one.
-        let image = service.runtime.metadata.image();
-        if !Arc::ptr_eq(&newest.0, &image) {
-            let settings = service.runtime.metadata.config();
-            let rules = |own: &Settings| {
-                rules(&settings.group_consumer, |name| {
-                    let key = key(Scope::Group, name).expect("a known group config key");
-                    match service.runtime.metadata.layers(&image).own(key, own) {
-                        Some(Value::Number(n)) => u64::try_from(n).unwrap_or(0),
-                        other => unreachable!("{name} is a number, not {other:?}"),
-                    }
-                })
-            };
-            let group_configs: BTreeMap<GroupId, ConsumerGroupConfig> = image
-                .resources_set()
-                .filter_map(|resource| match resource {
-                    Resource::Group(name) => {
-                        Some((name.as_str().into(), rules(image.settings(resource))))
-                    }
-                    Resource::Topic(_) | Resource::Broker(_) | Resource::Cluster => None,
-                })
-                .collect_map();
-            let mut view = ClusterView::new(rules(&Settings::new()), group_configs);
-            let rights = |authorizer: &Authorizer| Authorization {
+        let metadata = &service.runtime.metadata;
+        let image = metadata.image();
+        if !Arc::ptr_eq(&newest.image, &image) {
+            let config = metadata.config();
+            let mut view = newest.updated(&image, &config, &metadata.layers(&image));
+            view.authorization = service.authorizer.as_ref().map(|authorizer| Authorization {
                 authorizer: authorizer.clone(),
                 acls: image.access().acls.clone(),
-            };
-            view.authorization = service.authorizer.as_ref().map(rights);
-            for topic in image.topics() {
-                view.add_topic(topic.name.clone(), topic.id, topic.partitions_count());
+            });
+            if *newest.view != view {
+                newest.view = Arc::new(view);
             }
-            if *newest.1 != view {
-                newest.1 = Arc::new(view);
-            }
-            newest.0 = image;
+            newest.image = image;
+            newest.config = Some(config);
         }
-        newest.1.clone()
+        newest.view.clone()
     }
 }
 
-/// Returns a group's timeouts, clamped to the broker's current limits.
+impl BuiltView {
+    /// Returns the view with the topics and group configs of `image`. Visits only what has changed.
+    fn updated(
+        &self,
+        image: &ClusterImage,
+        config: &Arc<BrokerConfig>,
+        layers: &Layers<'_>,
+    ) -> ClusterView {
+        let mut view = ClusterView::clone(&self.view);
+        for name in image.topics_changed_since(&self.image) {
+            let topic = image.topic(name.as_str());
+            let new = topic.map(|topic| (topic.id, topic.partitions_count()));
+            if new == view.topic(name.as_str()) {
+                continue;
+            }
+            view.remove_topic(name.as_str());
+            if let Some((id, partitions_count)) = new {
+                view.add_topic(name.clone(), id, partitions_count);
+            }
+        }
+
+        let mut changed: Vec<&Resource> = image.resources_changed_since(&self.image).collect();
+        // The broker configs give all groups their defaults and limits.
+        let has_same_defaults = self.config.as_ref().is_some_and(|old| Arc::ptr_eq(old, config))
+            && changed.iter().all(|resource| matches!(resource, Resource::Group(_)));
+        if !has_same_defaults {
+            view.rules = rules(&config.group_consumer, layers, &Settings::new());
+            changed.extend(image.resources_set());
+        }
+        for resource in changed {
+            let Resource::Group(name) = resource else { continue };
+            let own = image.settings(resource);
+            if own.is_empty() {
+                view.group_configs.remove(name.as_str());
+            } else {
+                let rules = rules(&config.group_consumer, layers, own);
+                view.group_configs.insert(name.as_str().into(), rules);
+            }
+        }
+        view
+    }
+}
+
+/// Returns the timeouts of a group with the configs `own`, clamped to the broker's current limits.
 fn rules(
     allowed: &GroupConsumerConfig,
-    number: impl Fn(&'static str) -> u64,
+    layers: &Layers<'_>,
+    own: &Settings,
 ) -> ConsumerGroupConfig {
+    let number = |name: &str| {
+        let key = key(Scope::Group, name).expect("a known group config key");
+        match layers.own(key, own) {
+            Some(Value::Number(n)) => u64::try_from(n).unwrap_or(0),
+            other => unreachable!("{name} is a number, not {other:?}"),
+        }
+    };
     let clamp = |n: u64, min: u64, max: u64| n.max(min).min(max.max(min));
     ConsumerGroupConfig {
         session_timeout_ms: clamp(

@@ -65,7 +65,7 @@ impl Publisher {
         image: &ClusterImage,
         removed: &Deletions,
     ) -> Result<IncompleteLogs, PartitionsError> {
-        self.quotas.follow(image.access());
+        self.quotas.follow(&image.access().quotas);
         let incomplete =
             self.partitions.open(&self.metadata.reconcile_target(image, &self.clock), removed)?;
         self.producer_ids.skip_used_ids(&self.partitions.table(), image.producer_id_next());
@@ -77,7 +77,7 @@ impl Publisher {
 
     /// Updates quotas and partitions to match `image`, before requests can see that image. Blocks.
     pub fn follow(&self, image: &ClusterImage) -> Result<(), PartitionsError> {
-        self.quotas.follow(image.access());
+        self.quotas.follow(&image.access().quotas);
         self.partitions.follow(&self.metadata.reconcile_target(image, &self.clock))
     }
 }

@@ -138,9 +138,9 @@ impl HealthCheck {
 fn may_step_aside(image: &ClusterImage, me: BrokerId) -> bool {
     let is_out =
         |id: &BrokerId| *id != me && image.broker(*id).is_none_or(|other| !other.is_active());
-    let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-    !partitions
-        .any(|partition| partition.replicas.contains(&me) && partition.replicas.iter().any(is_out))
+    !image
+        .replica_lists()
+        .any(|(replicas, _)| replicas.contains(&me) && replicas.iter().any(is_out))
 }
 
 /// Measures how long some work has been at the same position, not counting process pauses.

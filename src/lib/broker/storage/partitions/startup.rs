@@ -121,8 +121,7 @@ impl Partitions {
         }
 
         for partition in table
-            .by_id
-            .values()
+            .topics()
             .filter(|topic| is_unexplained(topic.id))
             .flat_map(|topic| topic.partitions.iter().flatten())
         {

@@ -58,9 +58,8 @@ impl Partitions {
 
     /// Returns how many more replicas fit in memory.
     pub(super) fn free_capacity(&self, image: &ClusterImage) -> usize {
-        let partitions_count = image.topics().map(|topic| topic.partitions.len()).sum();
-        open_replicas_max(self.shared.memory_bytes, partitions_count)
-            .saturating_sub(self.table().partitions().count())
+        open_replicas_max(self.shared.memory_bytes, image.partitions_count())
+            .saturating_sub(self.table().replicas_count())
     }
 
     pub(super) fn skipped_at_startup(&self) -> BTreeSet<TopicPartition> {
