@@ -586,7 +586,8 @@ pub mod records {
 
     pub mod jq {
         pub use crate::records::jq::{
-            Edit, EditedRecord, JqError, JqErrorKind, JqFilter, JqInput, JqResult, JqValue,
+            Declares, Edit, EditedRecord, FieldCheck, JqError, JqErrorKind, JqFilter, JqInput,
+            JqResult, JqValue, UnknownField,
         };
     }
 
@@ -819,7 +820,7 @@ pub mod tools {
             pub use crate::tools::read::backward_search::{ByTime, Match, Tail};
         }
 
-        pub use crate::tools::read::browse;
+        pub use crate::tools::read::{OwnedRecord, browse};
 
         pub mod pipeline {
             pub use crate::tools::read::pipeline::{

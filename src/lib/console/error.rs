@@ -164,6 +164,7 @@ impl From<ScanError> for PageError {
             | PipelineErrorKind::InvalidSchema
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::KeyHasSchema
+            | PipelineErrorKind::UnknownField { .. }
             | PipelineErrorKind::Unmappable => "to use the stored bytes, select the Raw format",
         };
         if is_retriable {

@@ -13,6 +13,7 @@ mod document;
 mod edit;
 mod eval;
 mod expr;
+mod field_check;
 mod input;
 mod messages;
 mod misplaced;
@@ -24,6 +25,7 @@ mod pattern;
 mod stack;
 mod strings;
 mod syntax;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -37,6 +39,7 @@ use self::demand::Demand;
 pub use self::edit::{Edit, EditedRecord};
 use self::eval::Evaluator;
 use self::expr::Program;
+pub use self::field_check::{Declares, FieldCheck, UnknownField};
 pub use self::input::JqInput;
 use self::messages::Quoting;
 use self::outline::Outline;
@@ -117,10 +120,7 @@ pub enum JqErrorKind {
 impl JqFilter {
     /// Compiles an expression. Constant patterns and keys of `hmac` are checked too.
     pub fn parse(code: &str) -> Result<JqFilter, ToolError> {
-        let invalid = |reason: String| {
-            let code = excerpt(code.as_bytes());
-            ToolError::invalid(format!("invalid jq expression '{code}': {reason}"))
-        };
+        let invalid = |reason: String| invalid(code, &reason);
         let example = "example: select(.value.total > 10) | {key, total: .value.total}";
         let term = syntax::parse(code).map_err(|reason| invalid(reason).hint(example))?;
         let program = compile::compile(&term).map_err(invalid)?;
@@ -207,13 +207,9 @@ impl JqFilter {
     /// Returns the records that the expression makes of this one. An error never quotes data.
     ///
     /// A tombstone stays one: edits of its value are skipped, and the others apply.
-    pub fn edit(
-        &self,
-        record: &RecordView<'_>,
-        embed: Embed,
-    ) -> Result<Vec<EditedRecord>, JqError> {
-        let input = JqInput::new(record, embed);
-        let object = Object::Lazy(&input, self.compiled.guard);
+    pub fn edit(&self, input: &JqInput<'_>) -> Result<Vec<EditedRecord>, JqError> {
+        let record = input.record();
+        let object = Object::Lazy(input, self.compiled.guard);
         let evaluator = Evaluator { keeps_tombstone: record.value.is_none(), ..self.evaluator() };
         let mut records = Vec::new();
         let mut bytes_len = 0;
@@ -314,4 +310,9 @@ impl JqResult {
     pub fn text(&self) -> std::borrow::Cow<'_, [u8]> {
         super::json::content(&self.0).ok().flatten().unwrap_or(self.json().into())
     }
+}
+
+fn invalid(code: &str, reason: &str) -> ToolError {
+    let code = excerpt(code.as_bytes());
+    ToolError::invalid(format!("invalid jq expression '{code}': {reason}"))
 }

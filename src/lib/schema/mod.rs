@@ -177,6 +177,12 @@ impl Schema {
         self.format.has_field(name)
     }
 
+    /// Returns whether the schema declares the field at `path`, which has no steps for arrays.
+    /// `indexes` chooses a Protobuf message. Without any, it is the one that `decode` reads.
+    pub fn declares(&self, indexes: &[usize], path: &[&str]) -> bool {
+        self.format.declares(indexes, path)
+    }
+
     /// Appends `payload`, which has no schema id prefix, to `out` as one line of JSON. An error
     /// leaves `out` unchanged.
     pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
@@ -239,6 +245,7 @@ trait Format: Any + Send + Sync {
         writer: &Schema,
     ) -> Option<Vec<Incompatibility>>;
     fn has_field(&self, name: &str) -> bool;
+    fn declares(&self, indexes: &[usize], path: &[&str]) -> bool;
     fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError>;
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError>;
 }

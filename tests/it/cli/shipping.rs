@@ -54,6 +54,19 @@ fn lines_wait_for_their_newline_and_name_their_file() {
 }
 
 #[test]
+fn file_with_only_cr_between_its_lines_is_reported() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, "--follow *.log --follow [{]a,b}");
+    shipper.append("mac.log", "1\r2\r");
+    shipper.append("half.log", "3\r");
+    shipper.start();
+    shipper.wait_for_stderr("mac.log: its lines end in CR");
+    shipper.append("{a,b}", "4\n");
+    expect(&shipper, "4|");
+    assert_eq!(shipper.stderr().matches("end in CR").count(), 1);
+}
+
+#[test]
 fn rotations_while_stopped_are_read_in_order() {
     let node = Node::start();
     let mut shipper = shipper(&node, "--follow app.log");
@@ -482,6 +495,8 @@ fn unsupported_flags_are_usage_errors() {
         ("t --follow a b", "'b'"),
         ("t --follow /", "names a directory"),
         ("t --follow a[", "pattern 'a['"),
+        ("t --follow {a,b}/*.log", "braces are not expanded"),
+        ("t --follow a.{1..3}", "repeat --follow"),
         ("-J --follow a", "--follow needs a topic"),
     ] {
         run_words(&node, &format!("produce {words}"), "").assert_failure(2, &[message]);

@@ -2,6 +2,7 @@
 
 mod changes;
 mod configs;
+mod field_check;
 mod groups;
 mod loops;
 mod progress;

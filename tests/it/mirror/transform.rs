@@ -16,13 +16,13 @@ use crate::support::{Node, TEST_TIMEOUT, inject_latency, until};
 const USER: &str = r#"{"type":"record","name":"User","fields":[{"name":"email","type":"string"}]}"#;
 
 /// A broker with a schema registry.
-struct Side {
-    node: Node,
+pub struct Side {
+    pub node: Node,
     sandbox: Sandbox,
 }
 
 impl Side {
-    fn start() -> Side {
+    pub fn start() -> Side {
         let offsets = "offsets.topic.num.partitions=1";
         let transactions = "transaction.state.log.num.partitions=1";
         let flags = ["--registry-listen", "127.0.0.1:0", "--set", offsets, "--set", transactions];
@@ -34,17 +34,17 @@ impl Side {
     }
 
     /// Runs a command with this registry.
-    fn run(&self, words: &str, input: &str) -> CommandOutput {
+    pub fn run(&self, words: &str, input: &str) -> CommandOutput {
         run_words(&self.node, &format!("{words} --registry {}", self.url()), input)
     }
 
     #[track_caller]
-    fn ok(&self, words: &str, input: &str) -> String {
+    pub fn ok(&self, words: &str, input: &str) -> String {
         self.run(words, input).assert_success().stdout
     }
 
     /// Writes a file, and returns its path.
-    fn file(&self, name: &str, text: &str) -> String {
+    pub fn file(&self, name: &str, text: &str) -> String {
         fs::write(self.sandbox.path(name), text).unwrap();
         self.sandbox.path(name).display().to_string()
     }
@@ -56,13 +56,13 @@ impl Side {
 }
 
 /// A running `topic copy t c --follow`.
-struct Follower {
+pub struct Follower {
     process: KillOnDrop,
     sandbox: Sandbox,
 }
 
 impl Follower {
-    fn start(node: &Node, flags: &[&str]) -> Follower {
+    pub fn start(node: &Node, flags: &[&str]) -> Follower {
         let sandbox = Sandbox::new();
         let mut command = sandbox.command(&["topic", "copy", "t", "c", "--follow"]);
         command.args(["-b", node.address()]).args(flags);
@@ -71,7 +71,7 @@ impl Follower {
     }
 
     #[track_caller]
-    fn assert_exit(mut self, code: i32, text: &str) {
+    pub fn assert_exit(mut self, code: i32, text: &str) {
         let status = until("the copy exits", TEST_TIMEOUT, || self.process.0.try_wait().unwrap());
         let stderr = fs::read_to_string(self.sandbox.path("stderr")).unwrap();
         assert!(status.code() == Some(code) && stderr.contains(text), "{status}: {stderr}");
@@ -79,7 +79,7 @@ impl Follower {
 }
 
 #[track_caller]
-fn until_holds(node: &Node, words: &str, expected: &str) {
+pub fn until_holds(node: &Node, words: &str, expected: &str) {
     until(&format!("{words} has {expected:?}"), TEST_TIMEOUT, || {
         (run_words(node, &format!("consume -e {words}"), "").stdout == expected).then_some(())
     });
@@ -174,17 +174,6 @@ fn filter_on_values_keeps_the_tombstones_of_copied_keys() {
     ok_words(&node, "produce t -K = -Z", "other=\nb=\n");
     ok_words(&node, resumable, "");
     until_holds(&node, "c -K = -Z", "A=1\nB=1\nA=NULL\nB=NULL\n");
-}
-
-#[test]
-fn map_that_changes_nothing_is_reported() {
-    let node = Node::start();
-    ok_words(&node, "produce t", "{\"id\":1}\n{\"email\":\"a\"}\n");
-    for (field, is_reported) in [("emial", true), ("email", false)] {
-        let copy = format!("topic copy t {field} --map del(.value.{field})");
-        let stderr = run_words(&node, &copy, "").assert_success().stderr;
-        assert_eq!(stderr.contains("--map changed no record"), is_reported, "{stderr}");
-    }
 }
 
 #[test]
@@ -380,6 +369,20 @@ fn follow_adds_new_partitions_to_the_target() {
         until_holds(&node, "c -p 2", "2\n");
         follower.process.signal(Signal::SIGTERM);
         follower.assert_exit(0, "2 records");
+    }
+}
+
+#[test]
+fn follow_from_an_offset_past_the_end_waits_for_it() {
+    for flags in [&["-o", "3"][..], &["-o", "3", "--txn", "id"]] {
+        let node = Node::start();
+        ok_words(&node, "topic create t -p 2", "");
+        ok_words(&node, "produce t -p 0", "0\n");
+        ok_words(&node, "produce t -p 1", &lines(10..=13));
+        let _follower = Follower::start(&node, flags);
+        until_holds(&node, "c", "13\n");
+        ok_words(&node, "produce t -p 0", &lines(1..=4));
+        until_holds(&node, "c -p 0", &lines(3..=4));
     }
 }
 

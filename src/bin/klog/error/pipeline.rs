@@ -55,6 +55,7 @@ impl From<PipelineError> for Failure {
                  numbers"
                     .to_owned(),
             ),
+            PipelineErrorKind::UnknownField { hint } => ("unknown_field", hint),
             PipelineErrorKind::Unmappable => (
                 "map_failed",
                 "'klog consume' shows the record, and --on-error skip leaves such records out"

@@ -10,7 +10,8 @@ use crate::console::scan::formats::{FORMAT_PARAMS, Formats, ShownRecord};
 use crate::console::topology::check_id;
 use crate::console::{render, scan};
 use crate::records::payload;
-use crate::tools::read::scan::{OwnedRecord, warning};
+use crate::tools::read::OwnedRecord;
+use crate::tools::read::scan::warning;
 use crate::types::{Offset, PartitionIndex, TopicPartition};
 
 /// The most headers that a page shows or edits.

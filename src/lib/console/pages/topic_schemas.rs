@@ -8,7 +8,7 @@ use crate::console::scan::read_recent;
 use crate::records::record::RecordView;
 use crate::registry::serdes::{RecordPart, WriterSchema};
 use crate::registry::{RegistryClient, Version};
-use crate::tools::read::scan::OwnedRecord;
+use crate::tools::read::OwnedRecord;
 
 #[derive(Default)]
 pub struct TopicSchemas {

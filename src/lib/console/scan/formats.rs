@@ -7,10 +7,11 @@ use crate::records::command_line::CommandLine;
 use crate::records::payload::Style;
 use crate::records::record::RecordView;
 use crate::registry::serdes::{Decoded, Decoding};
+use crate::tools::read::OwnedRecord;
 use crate::tools::read::pipeline::{
     Decodings, Need, Needs, Nesting, OnError, Pipeline, Presentation, Problem,
 };
-use crate::tools::read::scan::{OwnedRecord, ScanError};
+use crate::tools::read::scan::ScanError;
 
 /// The parameters that select formats. `raw` changes the default of both.
 pub const FORMAT_PARAMS: &[&str] = &["key_format", "value_format", "raw"];

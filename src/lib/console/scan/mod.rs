@@ -17,11 +17,10 @@ use super::error::{PageError, Result};
 use crate::client::Consumer;
 use crate::records::offset_expr::OffsetExpr;
 use crate::tools::offsets::{self, Watermarks};
+use crate::tools::read::OwnedRecord;
 use crate::tools::read::pipeline::{Need, OnError};
 use crate::tools::read::range_reader::{RangeReader, Ranges};
-use crate::tools::read::scan::{
-    OwnedRecord, ScanLimit, ScanParams, Scanner, for_each_view, next_records,
-};
+use crate::tools::read::scan::{ScanLimit, ScanParams, Scanner, for_each_view, next_records};
 use crate::types::{Offset, TopicName, TopicPartition};
 use query::RecordQuery;
 

@@ -49,6 +49,10 @@ impl<'a> JqInput<'a> {
         JqInput { record: *record, embed, key: OnceCell::new(), value: OnceCell::new() }
     }
 
+    pub(super) fn record(&self) -> &RecordView<'a> {
+        &self.record
+    }
+
     fn key(&self) -> &Content<'a> {
         let is_embedded = matches!(self.embed, Embed::Key | Embed::Both);
         self.key.get_or_init(|| Content::of(self.record.key, is_embedded))

@@ -102,7 +102,7 @@ fn to_number(value: Value<'_>) -> Outcome<'_> {
         .ok_or_else(|| Exception::error("%v cannot be parsed as a number", &[&value]))
 }
 
-fn from_json<'a>(value: &Value<'a>) -> Outcome<'a> {
+pub(super) fn from_json<'a>(value: &Value<'a>) -> Outcome<'a> {
     let text = text(value, "%v only strings can be parsed")?;
     if let Some(number) = Number::parse(text.trim_ascii()) {
         return Ok(Value::Number(number));

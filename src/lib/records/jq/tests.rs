@@ -37,7 +37,7 @@ fn run(code: &str, value: &[u8]) -> Result<String, JqError> {
 }
 
 fn edit(code: &str, value: Option<&[u8]>) -> Result<Vec<EditedRecord>, JqError> {
-    filter(code).edit(&record(value), Embed::Value)
+    filter(code).edit(&JqInput::new(&record(value), Embed::Value))
 }
 
 fn unchanged() -> EditedRecord {
@@ -146,7 +146,7 @@ fn binary_data_is_unreadable_by_any_route() {
 
     let lenient = filter("del(.value.email)").lenient();
     assert!(lenient.run(&record(Some(b"\xff")), Embed::Value).is_ok());
-    assert_fails(lenient.edit(&record(Some(b"\xff")), Embed::Value), "not UTF-8");
+    assert_fails(lenient.edit(&JqInput::new(&record(Some(b"\xff")), Embed::Value)), "not UTF-8");
 }
 
 #[test]

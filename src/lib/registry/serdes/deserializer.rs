@@ -224,6 +224,31 @@ impl Deserializer {
             .map_err(|error| redact(&error, Some(&codec.schema)))
     }
 
+    /// Returns whether the schema of `original`, which the last call has decoded as `decoded`,
+    /// declares the field at `path`.
+    pub fn declares(
+        &self,
+        decoded: Decoded,
+        original: &[u8],
+        header: Option<&[u8]>,
+        path: &[&str],
+    ) -> bool {
+        let codec = match (decoded.schema, &self.decoding) {
+            (Some((_, id)), _) => self.schemas.get(&id).and_then(|codec| codec.as_ref().ok()),
+            (None, Decoding::Local(local)) if decoded.layout != Layout::Container => {
+                Some(&local.codec)
+            }
+            (None, _) => None,
+        };
+        let Some(PayloadCodec { schema, .. }) = codec else { return false };
+        if decoded.layout != Layout::Tagged || schema.schema_type() != SchemaType::Protobuf {
+            return schema.declares(&[], path);
+        }
+        let indexes = Tagged::read(original, header).map(|mut tagged| tagged.take_indexes());
+        let Some(Ok(indexes)) = indexes else { return false };
+        schema.declares(if indexes.is_empty() { &[0] } else { indexes.as_slice() }, path)
+    }
+
     /// Decodes with a schema file. Another version of an Avro schema can read the same bytes as
     /// other fields, so the writer's schema is used if the registry has it.
     fn decode_local(

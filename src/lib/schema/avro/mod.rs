@@ -19,7 +19,7 @@ mod identity;
 mod parse;
 mod temporal;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use super::error::excerpt;
 use super::json::{DEPTH_MAX, Json, without_comments};
@@ -136,6 +136,31 @@ impl Format for AvroSchema {
 
     fn has_field(&self, name: &str) -> bool {
         matches!(self.get(self.root), Type::Record(_, record) if record.by_name.contains_key(name))
+    }
+
+    fn declares(&self, _: &[usize], path: &[&str]) -> bool {
+        let mut pending = vec![(self.root, path)];
+        // Each type is searched once for each rest of the path.
+        let mut searched = HashSet::new();
+        while let Some((id, path)) = pending.pop() {
+            let Some((name, rest)) = path.split_first() else { return true };
+            let is_new = searched.insert((id, path.len()));
+            match self.get(id) {
+                _ if !is_new => {}
+                Type::Record(_, record) => {
+                    let field = record.by_name.get(*name).map(|at| &record.fields[*at]);
+                    pending.extend(field.map(|field| (field.type_id, rest)));
+                }
+                Type::Array(items) => pending.push((*items, path)),
+                Type::Union(union) => {
+                    // The JSON of an ambiguous branch is wrapped in its name.
+                    let plain = union.branches.iter().filter(|branch| !branch.is_ambiguous);
+                    pending.extend(plain.map(|branch| (branch.type_id, path)));
+                }
+                _ => {}
+            }
+        }
+        false
     }
 
     fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {

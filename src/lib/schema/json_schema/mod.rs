@@ -104,6 +104,23 @@ impl Format for JsonSchema {
         self.graph.nodes[ROOT].properties.contains_key(name)
     }
 
+    fn declares(&self, _: &[usize], path: &[&str]) -> bool {
+        let mut pending = vec![(ROOT, path)];
+        // References can form cycles.
+        let mut searched = std::collections::HashSet::new();
+        while let Some((id, path)) = pending.pop() {
+            let Some((name, rest)) = path.split_first() else { return true };
+            let is_new = searched.insert((id, path.len()));
+            if is_new {
+                let node = &self.graph.nodes[id];
+                pending.extend(node.properties.get(*name).map(|child| (*child, rest)));
+                let edges = node.edges.iter().filter(|edge| edge.target != graph::Target::Members);
+                pending.extend(edges.map(|edge| (edge.node, path)));
+            }
+        }
+        false
+    }
+
     fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
         let value = serde_json::from_slice(payload).map_err(malformed)?;
         match (self.validator(), self.origin) {

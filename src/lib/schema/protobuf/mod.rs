@@ -33,7 +33,7 @@ use super::{
 };
 use crate::types::text::trim_boms;
 use print::MapEntries;
-use types::Types;
+use types::{Shape, Types};
 
 #[derive(Clone)]
 pub(super) struct ProtobufSchema {
@@ -103,6 +103,18 @@ impl Format for ProtobufSchema {
 
     fn has_field(&self, name: &str) -> bool {
         self.file.messages().any(|message| message.get_field_by_name(name).is_some())
+    }
+
+    fn declares(&self, indexes: &[usize], path: &[&str]) -> bool {
+        let types = self.types();
+        let mut message = types.at(if indexes.is_empty() { &self.message } else { indexes }).ok();
+        for name in path {
+            // Not `by_name`, which also has the JSON names that a decoded record never has.
+            let field = message.and_then(|it| it.fields.iter().find(|field| field.name == *name));
+            let Some(field) = field else { return false };
+            message = types.of(field).filter(|_| field.shape != Shape::Map);
+        }
+        true
     }
 
     fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {

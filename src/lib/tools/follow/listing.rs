@@ -33,6 +33,10 @@ impl FilePattern {
     /// Parses a pattern. A relative one starts at the current directory.
     pub fn new(text: &str) -> Result<FilePattern, ToolError> {
         let invalid = |reason: String| ToolError::invalid(format!("pattern '{text}': {reason}"));
+        if has_alternatives(text) && !Path::new(text).exists() {
+            let hint = "repeat --follow for each alternative, or write [{] for a brace in a name";
+            return Err(invalid("braces are not expanded".to_owned()).hint(hint));
+        }
         let mut path = PathBuf::new();
         if !text.starts_with('/') {
             let current = env::current_dir().map_err(|error| invalid(error.to_string()))?;
@@ -59,6 +63,13 @@ impl FilePattern {
     pub fn text(&self) -> String {
         lossy(&self.directory.join(self.name.as_str()))
     }
+}
+
+/// Returns whether a shell would expand `{a,b}` or `{1..3}` in the text.
+fn has_alternatives(text: &str) -> bool {
+    let text = text.replace("[{]", "");
+    let groups = text.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
+    groups.map(|(group, _)| group).any(|group| group.contains(',') || group.contains(".."))
 }
 
 /// A regular file.

@@ -64,6 +64,8 @@ pub struct Follower {
     awaits_scan: bool,
     /// The window before the offset of the pass's first generation, and the bytes after it.
     buffer: Vec<u8>,
+    /// The generations that were reported for having only CR between their lines.
+    with_cr_lines: BTreeSet<u64>,
 }
 
 /// Unread bytes of one file, which start with a complete record.
@@ -105,6 +107,7 @@ impl Follower {
             scan_allowed_at: Instant::now(),
             awaits_scan: true,
             buffer: Vec::new(),
+            with_cr_lines: BTreeSet::new(),
         }
     }
 
@@ -213,7 +216,7 @@ impl Follower {
                 self.pass.pop_front();
                 continue;
             }
-            let step = self.step(number, stamp);
+            let step = self.step(number, stamp, reporter);
             let generation = &self.catalog.generations[&number];
             let step = step.map_err(|error| {
                 let position = &generation.position;
@@ -356,7 +359,7 @@ impl Follower {
     }
 
     /// Fills the buffer from a generation's offset until it holds a record.
-    fn step(&mut self, number: u64, stamp: Stamp) -> io::Result<Step> {
+    fn step(&mut self, number: u64, stamp: Stamp, reporter: &dyn Reporter) -> io::Result<Step> {
         let mut len = CHUNK_BYTES;
         loop {
             let Some(is_at_end) = self.fill(number, stamp, len)? else { return Ok(Step::Changed) };
@@ -374,6 +377,14 @@ impl Follower {
                 if is_at_end { self.flush_of(number, unread) } else { (Flush::Nothing, None) };
             if self.splitter.record_len(unread, flush).is_some() {
                 return Ok(Step::Records(flush));
+            }
+            if lines == 0 && has_cr_lines(unread) && !self.with_cr_lines.contains(&number) {
+                self.with_cr_lines.insert(number);
+                let path = &self.catalog.generations[&number].position.path;
+                reporter.warn(&format!(
+                    "cannot ship {path}: its lines end in CR, and only a newline ends a record; \
+                     send it with -l instead of --follow"
+                ));
             }
             if is_at_end {
                 self.on_drained(number, timer);
@@ -471,4 +482,10 @@ impl Follower {
             self.buffer = Vec::new();
         }
     }
+}
+
+/// Returns whether text has a CR within it, and no newline.
+fn has_cr_lines(text: &[u8]) -> bool {
+    // The last CR may be the first half of a CRLF.
+    !text.contains(&b'\n') && text.split_last().is_some_and(|(_, rest)| rest.contains(&b'\r'))
 }

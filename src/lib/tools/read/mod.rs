@@ -6,8 +6,11 @@ pub mod blocking;
 pub mod browse;
 pub mod count;
 pub mod diff;
+mod owned_record;
 pub mod pipeline;
 pub mod range_reader;
 pub mod scan;
 pub mod snapshot;
 pub mod time_range;
+
+pub use owned_record::OwnedRecord;

@@ -9,10 +9,10 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use klog::client::{ClientError, ConsumerRecord, Fetched};
+use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::{Offset, TopicPartition};
 
-use super::owned_record::OwnedRecord;
 use super::plan::read_up_to;
 
 /// The buffer budget for all partitions together. A partition that exceeds its part of it is
@@ -366,7 +366,7 @@ impl<'a> Iterator for Round<'a> {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use super::super::sample::tp;
+    use super::super::sample::{self, tp};
     use super::*;
 
     impl Merge {
@@ -376,7 +376,7 @@ mod tests {
     }
 
     fn record(offset: i64, timestamp: i64) -> Item {
-        Item::Record(OwnedRecord::sample(offset, timestamp, 0))
+        Item::Record(sample::record(offset, timestamp, 0))
     }
 
     const WAIT: Duration = Duration::from_millis(200);
@@ -402,7 +402,7 @@ mod tests {
     }
 
     fn large(offset: i64, bytes_len: usize) -> Item {
-        Item::Record(OwnedRecord::sample(offset, offset, bytes_len))
+        Item::Record(sample::record(offset, offset, bytes_len))
     }
 
     fn take(merge: &mut Merge, count: usize) {

@@ -21,7 +21,6 @@ mod membership;
 mod merge;
 mod mode;
 mod options;
-mod owned_record;
 mod parallel;
 mod pipeline;
 mod plan;

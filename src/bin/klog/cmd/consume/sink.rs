@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use klog::client::{ClientError, Consumer, Fetched};
 use klog::internal::records::record::{HeaderView, RecordView};
+use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::{Offset, TopicPartition};
 
 use super::membership::Membership;
 use super::mode::Mode;
 use super::options::{Layout, Options};
-use super::owned_record::OwnedRecord;
 use super::printer::Printer;
 use super::processed::RunEnd;
 use super::replay::{NOT_MOVED_BACK, READER_FAILED};
@@ -134,7 +134,7 @@ impl<'a> Sink<'a> {
         index: usize,
         record: &OwnedRecord,
     ) -> anyhow::Result<Option<StopReason>> {
-        record.with_view(tp, |view| self.printer.print_view(self.stdout.buffer(), view));
+        record.with_view(|view| self.printer.print_view(self.stdout.buffer(), view));
         self.finish_record(consumer, tp, index, record.offset.next())
     }
 

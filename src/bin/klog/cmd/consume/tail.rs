@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use klog::client::{Cluster, Consumer, Fetched, Isolation};
 use klog::internal::tools::offsets::Watermarks;
+use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::backward_search::{ByTime, Tail};
 use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
 use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::options::Options;
-use super::owned_record::OwnedRecord;
 use super::plan::Plan;
 use super::range_scan::next_event;
 use super::selection::partitions;

@@ -102,7 +102,8 @@ pub struct ProduceArgs {
     /// Edit each record with a jq expression
     ///
     /// As in 'klog topic copy', for example '.key = .value.id | .value.source = "test"'. It runs
-    /// before the record is encoded with a schema.
+    /// before the record is encoded with a schema. The first record, or --value-schema, must have
+    /// each field that EXPR deletes or updates. Write .value.email? for one that may be absent.
     #[arg(long, value_name = "EXPR", hide_short_help = true)]
     pub map: Option<String>,
     /// With --input, take the key from this field

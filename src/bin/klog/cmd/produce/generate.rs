@@ -47,18 +47,23 @@ enum Keys {
     Generated(Box<Generator>),
 }
 
-/// Fails if a schema file cannot be satisfied, so that it is not registered.
+/// Fails if a schema file cannot be satisfied or lacks the field of a flag, so that it is not
+/// registered.
 pub fn check_schema_files(options: &Options) -> anyhow::Result<()> {
-    if !options.traffic.generates {
+    let (true, Framing::Json(fields)) = (options.traffic.generates, &options.framing) else {
         return Ok(());
-    }
-    for selector in [&options.key_schema, &options.value_schema].into_iter().flatten() {
+    };
+    for (selector, fields) in
+        [(&options.key_schema, &FieldMapping::default()), (&options.value_schema, fields)]
+    {
         // The encoder reports a file that cannot be loaded.
-        if let Some(file) = FileSelector::parse(selector, &options.proto_path)
+        if let Some(selector) = selector
+            && let Some(file) = FileSelector::parse(selector, &options.proto_path)
             && let Ok(serializer) = Serializer::bare(&file)
         {
-            let plain = GenerateOptions { start_ms: now_ms(), ..GenerateOptions::default() };
-            generator_for(&serializer, selector, &plain)?;
+            let required = fields.paths().cloned().collect();
+            let plain = GenerateOptions { start_ms: now_ms(), required, ..Default::default() };
+            check_fields(&generator_for(&serializer, selector, &plain)?, fields, options)?;
         }
     }
     Ok(())
@@ -96,6 +101,7 @@ impl<'a> GeneratedInput<'a> {
             Some((serializer, name)) => generator_for(serializer, name, &of_values)?,
             None => generator_for_example(&options.input, &of_values)?,
         };
+        check_fields(&values, fields, options)?;
         let keys =
             match (serializer(RecordPart::Key).zip(options.key_schema.as_ref()), traffic.keys) {
                 _ if fields.key.is_some() || options.key.is_some() => Keys::None,
@@ -161,9 +167,7 @@ impl<'a> GeneratedInput<'a> {
                 self.values.write_json(&mut json)?;
             }
             let mut record = if has_fields {
-                let record = parser.map_document(self.fields, &json);
-                record
-                    .map_err(|reason| Failure::usage(format!("in a generated value: {reason}")))?
+                parser.map_document(self.fields, &json).map_err(unmappable)?
             } else {
                 InputRecord::default()
             };
@@ -202,6 +206,25 @@ impl Keys {
         }
         Ok(())
     }
+}
+
+/// Fails if the value that a new generator holds lacks a field that a flag names.
+fn check_fields(
+    values: &Generator,
+    fields: &FieldMapping,
+    options: &Options,
+) -> anyhow::Result<()> {
+    if fields.paths().next().is_none() {
+        return Ok(());
+    }
+    let mut json = Vec::new();
+    values.write_json(&mut json)?;
+    RecordParser::new(&options.framing).map_document(fields, &json).map_err(unmappable)?;
+    Ok(())
+}
+
+fn unmappable(reason: String) -> Failure {
+    Failure::usage(format!("in a generated value: {reason}"))
 }
 
 /// `name` is the schema as the flag gives it.

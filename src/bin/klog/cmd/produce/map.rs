@@ -4,7 +4,8 @@ use klog::internal::records::record::{
     BatchMetadata, HeaderView, InputRecord, LogOffsets, RecordView,
 };
 use klog::internal::records::time::now_ms;
-use klog::internal::tools::read::pipeline::{Decodings, Pipeline, Worker};
+use klog::internal::schema::Schema;
+use klog::internal::tools::read::pipeline::{Decodings, Pipeline, PipelineError, Worker};
 
 use super::options::Options;
 
@@ -14,15 +15,22 @@ pub struct RecordMapper<'a> {
 }
 
 impl<'a> RecordMapper<'a> {
-    /// Returns `None` without `--map`.
-    pub fn new(options: &'a Options) -> Option<RecordMapper<'a>> {
-        let map = Some(options.map.clone()?);
-        let pipeline = Pipeline { map, decodings: Decodings::raw(), ..Pipeline::default() };
+    /// Returns `None` without `--map`. `schema` is that of the values.
+    pub fn new(options: &'a Options, schema: Option<&Schema>) -> Option<RecordMapper<'a>> {
+        let mut map = options.map.clone()?;
+        if let Some(schema) = schema {
+            map.expect_values(schema);
+        }
+        let pipeline =
+            Pipeline { map: Some(map), decodings: Decodings::raw(), ..Pipeline::default() };
         Some(RecordMapper { options, worker: pipeline.worker() })
     }
 
     /// Returns the records that replace `record`, or why it cannot be edited.
-    pub fn apply(&mut self, record: &InputRecord<'_>) -> Result<Vec<InputRecord<'static>>, String> {
+    pub fn apply(
+        &mut self,
+        record: &InputRecord<'_>,
+    ) -> Result<Vec<InputRecord<'static>>, PipelineError> {
         let options = self.options;
         let headers = record.headers.iter();
         let headers = Vec::from_iter(
@@ -46,7 +54,7 @@ impl<'a> RecordMapper<'a> {
             index: 0,
         };
 
-        let edited = self.worker.map(&view).map_err(|error| error.message)?;
+        let edited = self.worker.map(&view)?;
         let with_topic =
             |edited| InputRecord { topic: record.topic.clone(), ..edited }.into_owned();
         Ok(edited.into_iter().map(with_topic).collect())

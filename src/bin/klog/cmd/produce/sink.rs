@@ -120,7 +120,10 @@ impl<'a> Sink<'a> {
         let mut sink = Sink {
             session,
             options,
-            mapper: RecordMapper::new(options),
+            mapper: RecordMapper::new(
+                options,
+                encoder.as_ref().and_then(RecordEncoder::value_schema),
+            ),
             encoder,
             producer,
             fixed_writer: None,
@@ -221,11 +224,15 @@ impl<'a> Sink<'a> {
     ) -> anyhow::Result<()> {
         self.begin()?;
         if let Some(mapper) = &mut self.mapper {
-            let records = mapper.apply(parsed).unwrap_or_else(|reason| {
-                let input = without_leading_line_breaks(&self.options.framing, input);
-                self.tracker.reject_input(number, input, &reason);
-                Vec::new()
-            });
+            let records = match mapper.apply(parsed) {
+                Ok(records) => records,
+                Err(error) if error.kind.is_bad_record() => {
+                    let input = without_leading_line_breaks(&self.options.framing, input);
+                    self.tracker.reject_input(number, input, &error.message);
+                    Vec::new()
+                }
+                Err(error) => return Err(Failure::from(error).into()),
+            };
             for record in &records {
                 self.send(record, extra, input, number, shutdown)?;
                 self.open_records += 1;

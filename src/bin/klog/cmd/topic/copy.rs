@@ -3,6 +3,7 @@
 mod args;
 mod clusters;
 mod deletions;
+mod fields;
 mod preview;
 mod target;
 mod transform;
@@ -124,6 +125,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     plan.wait_for_source().map_err(|error| clusters.source_error(error.into()))?;
 
+    fields::check(&plan, &mut filter, clusters.source.endpoint(), out)?;
     transform::set_schemas(&mut filter, &args, target_ctx.as_ref().unwrap_or(ctx))?;
     if args.dry_run {
         return preview::print(&plan, &mut filter, clusters.source.endpoint(), &args, ctx);
@@ -212,9 +214,6 @@ fn copy_records<'a>(
     let copied =
         plan.run(&mut copier, stage, &mut shutdown.token, &mut |stored| progress.set(stored));
     progress.clear();
-    if let (Some(transform), Ok(_)) = (&transform, &copied) {
-        transform.warn_if_unedited();
-    }
     let (outcome, gap) = match copied {
         Ok(copied) => copied,
         Err(error) => return Err(abort(copier, error, params, out).into()),

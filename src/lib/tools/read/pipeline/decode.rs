@@ -258,6 +258,21 @@ impl Decoder {
         [self.key.decoded(needs.key), self.value.decoded(needs.value)]
     }
 
+    /// Returns whether the schema of the decoded key or value declares a field, such as
+    /// `["value", "user", "email"]`.
+    pub fn declares(&self, record: &RecordView<'_>, path: &[&str]) -> bool {
+        let (decoder, path) = match path {
+            ["key", path @ ..] => (&self.key, path),
+            ["value", path @ ..] => (&self.value, path),
+            _ => return false,
+        };
+        let (State::Decoded(decoded), Some(bytes)) = (&decoder.state, stored(decoder.part, record))
+        else {
+            return false;
+        };
+        decoder.deserializer.declares(*decoded, bytes, schema_header(decoder.part, record), path)
+    }
+
     pub fn internal(&self) -> Option<&DecodedRecord> {
         self.internal.as_ref()
     }

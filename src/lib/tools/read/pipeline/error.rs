@@ -56,6 +56,11 @@ pub enum PipelineErrorKind {
     /// A pipeline with a map cannot decode, evaluate or encode the record. The message quotes no
     /// data.
     Unmappable,
+    /// A map edits a field or header that seems to be misspelled.
+    UnknownField {
+        /// Says how to accept the name.
+        hint: String,
+    },
 }
 
 impl PipelineErrorKind {
@@ -65,7 +70,8 @@ impl PipelineErrorKind {
             PipelineErrorKind::Registry(_)
             | PipelineErrorKind::NoRegistry
             | PipelineErrorKind::Edits
-            | PipelineErrorKind::KeyHasSchema => false,
+            | PipelineErrorKind::KeyHasSchema
+            | PipelineErrorKind::UnknownField { .. } => false,
             PipelineErrorKind::UnknownSchema
             | PipelineErrorKind::InvalidSchema
             | PipelineErrorKind::Undecodable

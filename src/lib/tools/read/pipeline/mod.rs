@@ -145,13 +145,36 @@ impl Worker {
         &mut self,
         record: &RecordView<'a>,
     ) -> Result<Vec<InputRecord<'a>>, PipelineError> {
-        let result = match (self.select_for_output(record), &self.pipeline.map) {
+        let result = match (self.select_for_output(record), &mut self.pipeline.map) {
             (Ok(true), Some(map)) => map.apply(record, &mut self.decoder, &mut self.problems),
             (Ok(true), None) => Ok(vec![reshape::unchanged(record)]),
             (Ok(false), _) => Ok(Vec::new()),
             (Err(error), _) => Err(error),
         };
         result.or_else(|error| self.skip_or_fail(error).map(|()| Vec::new()))
+    }
+
+    /// Searches a record, selected or not, for the fields that the map edits. Returns whether all
+    /// are found.
+    pub fn find_fields(&mut self, record: &RecordView<'_>) -> Result<bool, PipelineError> {
+        let Worker { pipeline, decoder, problems } = self;
+        let Some(map) = &mut pipeline.map else { return Ok(true) };
+        problems.clear();
+        let started = decoder.start(record, problems);
+        let searched = started.and_then(|()| map.find_fields(record, decoder, problems));
+        let has_found = map.has_found_fields();
+        // The map would not decode a record that the filters drop.
+        if let Err(error) = searched
+            && self.selects(record)?
+        {
+            self.skip_or_fail(error)?;
+        }
+        Ok(has_found)
+    }
+
+    /// Returns the map, which knows the fields that this worker has found.
+    pub fn into_map(self) -> Option<Map> {
+        self.pipeline.map
     }
 
     /// Returns the problems of the last record, which did not end the run.

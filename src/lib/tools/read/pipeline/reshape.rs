@@ -9,15 +9,17 @@ use super::decode::{Decoder, Nesting, PartDecoder, json_string, schema_header, s
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, at};
 use super::expression::Expression;
 use super::needs::{Need, Needs};
-use crate::records::jq::{Edit, EditedRecord};
+use crate::records::jq::{Edit, EditedRecord, FieldCheck, JqInput, UnknownField};
 use crate::records::record::{InputHeader, InputRecord, RecordView};
 use crate::registry::serdes::{Decoded, RecordPart, Serializer};
+use crate::schema::Schema;
 use crate::tools::ToolError;
 
 /// An edit of each record, and the schemas of the results.
 #[derive(Clone, Debug)]
 pub struct Map {
     expression: Expression,
+    fields: FieldCheck,
     /// Encodes every key. Without it, an edited key is encoded as it was.
     pub key_schema: Option<Serializer>,
     /// The same for values.
@@ -39,12 +41,33 @@ impl Map {
     /// Compiles the expression.
     pub fn parse(code: &str) -> Result<Map, ToolError> {
         let expression = Expression::parse("--map", code, OnError::Fail)?;
-        Ok(Map { expression, key_schema: None, value_schema: None })
+        let fields = FieldCheck::parse(code)?;
+        Ok(Map { expression, fields, key_schema: None, value_schema: None })
     }
 
     /// Returns whether the expression names the key, as one does that edits only some keys.
     pub fn names_key(&self) -> bool {
         self.expression.names("key") || self.expression.names("key_b64")
+    }
+
+    /// Accepts the fields that this schema declares, for values that are not encoded yet.
+    pub fn expect_values(&mut self, schema: &Schema) {
+        let declares = |path: &[&str]| path[0] == "value" && schema.declares(&[], &path[1..]);
+        self.fields.observe_schema(&declares);
+    }
+
+    /// Returns whether no more records need to be searched for the fields that the map edits.
+    pub fn has_found_fields(&self) -> bool {
+        self.fields.is_settled()
+    }
+
+    /// Fails if the records so far lack a field that the map edits. `records` returns what to call
+    /// them.
+    pub fn verify_fields(&self, records: impl FnOnce() -> String) -> Result<(), PipelineError> {
+        self.fields.verify(records).map_err(|UnknownField { message, hint }| PipelineError {
+            kind: PipelineErrorKind::UnknownField { hint },
+            message: format!("--map: {message}"),
+        })
     }
 
     pub(super) fn needs(&self) -> Needs {
@@ -56,8 +79,24 @@ impl Map {
         self.expression.needs().max(converted)
     }
 
+    /// Notes which of the fields that the map edits this record has.
+    pub(super) fn find_fields(
+        &mut self,
+        record: &RecordView<'_>,
+        decoder: &mut Decoder,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        let needs = self.needs();
+        decoder.require(record, needs, problems)?;
+        let mut decoded_headers = Vec::new();
+        let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut decoded_headers);
+        let input = JqInput::new(&view, embed);
+        self.fields.observe(&input, &|path| decoder.declares(record, path));
+        Ok(())
+    }
+
     pub(super) fn apply<'r>(
-        &self,
+        &mut self,
         record: &RecordView<'r>,
         decoder: &mut Decoder,
         problems: &mut Vec<Problem>,
@@ -69,9 +108,12 @@ impl Map {
         let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut decoded_headers);
         // Headers are not encoded again, so the expression gets their stored bytes.
         let view = RecordView { headers: record.headers, ..view };
+        let input = JqInput::new(&view, embed);
+        self.fields.observe(&input, &|path| decoder.declares(record, path));
+        self.verify_fields(|| format!("the record{}", at(record)))?;
         let edits = self
             .expression
-            .evaluate(record, problems, |filter| filter.edit(&view, embed))
+            .evaluate(record, problems, |filter| filter.edit(&input))
             .map_err(|error| PipelineError { kind: PipelineErrorKind::Unmappable, ..error })?;
 
         let [decoded_key, decoded_value] = decoder.decoded(needs);

@@ -2,7 +2,6 @@
 //! deadline or when nobody waits for it, and its jq expression cannot harm the process.
 
 mod error;
-mod owned_record;
 mod sandbox;
 
 use std::ops::{ControlFlow, Range};
@@ -28,9 +27,9 @@ use crate::records::filter::RecordFilter;
 use crate::records::jsonl::Embed;
 use crate::records::record::{HeaderView, RecordView};
 use crate::tools::Reporter;
+use crate::tools::read::OwnedRecord;
 use crate::types::{CollectMap as _, Offset, TopicPartition};
 pub use error::ScanError;
-pub use owned_record::OwnedRecord;
 use sandbox::{Evaluated, Job, Outcome, Sandbox};
 pub use sandbox::{JQ_WORKER_NAME, run_jq_worker};
 

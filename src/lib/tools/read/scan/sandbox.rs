@@ -106,7 +106,7 @@ pub struct Sandbox(Child);
 
 impl Sandbox {
     /// Starts a worker, and returns what it needs decoded. The worker also compiles the expression,
-    /// because deep nesting overflows the parser's stack.
+    /// so that it sees no environment.
     pub async fn start(program: &Path, job: &Job) -> Result<(Sandbox, Needs), ScanError> {
         let mut command = Command::new(program);
         command.arg0(JQ_WORKER_NAME).env_clear().kill_on_drop(true);
@@ -146,10 +146,7 @@ impl Sandbox {
                 "its results for one batch of records exceed {} MiB",
                 RESPONSE_BYTES_MAX >> 20
             ),
-            Ok(Err(_)) => format!(
-                "it recursed too deeply or needed more than {} MiB of memory",
-                MEMORY_BYTES_MAX >> 20
-            ),
+            Ok(Err(_)) => format!("it needed more than {} MiB of memory", MEMORY_BYTES_MAX >> 20),
             Err(_) => {
                 format!("it ran for more than {} s on one batch of records", timeout.as_secs())
             }

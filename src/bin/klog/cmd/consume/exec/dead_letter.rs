@@ -96,13 +96,12 @@ impl DeadLetters {
         let QueuedRecord { record, compression } = queued.clone();
         let producer = Arc::clone(&self.producer);
         let topic = self.topic.clone();
-        let tp = tp.clone();
         let write = async move {
             let mut writer = producer.topic(&topic).await?;
             // A large record may fit the topic's limit only if it is compressed again.
             writer.set_compression(compression);
-            let mut own_headers = Vec::new();
-            let view = record.view(&tp, &mut own_headers);
+            let own_headers = record.headers();
+            let view = record.view(&own_headers);
             let own = view.headers.iter().map(|own| Header { key: own.name, value: own.value });
             let added = errors.iter().map(|(name, value)| Header {
                 key: name.as_bytes(),

@@ -235,8 +235,7 @@ impl<'a> Processor<'a> {
             Invocation::for_batch(script, tp, &offsets, count, delivery.delivery_count)
         } else {
             let record = &batch[0].queued.record;
-            record
-                .with_view(tp, |view| Invocation::for_record(script, view, delivery.delivery_count))
+            record.with_view(|view| Invocation::for_record(script, view, delivery.delivery_count))
         };
         let inputs: Vec<&[u8]> = batch.range(..count).map(|record| &record.input[..]).collect();
         self.jobs.start_command(tp, invocation, inputs.concat())

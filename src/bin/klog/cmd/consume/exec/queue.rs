@@ -13,9 +13,9 @@ use std::ops::ControlFlow;
 use std::time::Instant;
 
 use klog::client::{ClientError, Compression, Fetched};
+use klog::internal::tools::read::OwnedRecord;
 use klog::types::{Offset, TopicPartition};
 
-use crate::cmd::consume::owned_record::OwnedRecord;
 use crate::cmd::consume::plan::read_up_to;
 use crate::cmd::consume::printer::Printer;
 
@@ -170,8 +170,7 @@ impl PartitionQueue {
 
     fn format(&mut self, printer: &mut Printer<'_>, queued: QueuedRecord) {
         let mut input = Vec::new();
-        let is_printed =
-            queued.record.with_view(&self.tp, |view| printer.print_view(&mut input, view));
+        let is_printed = queued.record.with_view(|view| printer.print_view(&mut input, view));
         if let Some(failure) = printer.error.take() {
             self.error = Some(failure.into());
             self.records.push_front(queued);

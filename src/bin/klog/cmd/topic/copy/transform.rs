@@ -10,6 +10,7 @@ use klog::internal::tools::copy::{Transform, Transformed};
 use klog::internal::tools::read::pipeline::{Map, Worker};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
+use regex::Regex;
 
 use super::args::CopyArgs;
 use super::deletions::Deletions;
@@ -24,11 +25,11 @@ use crate::session::registry;
 pub struct RecordTransform<'a> {
     filter: &'a Filter,
     times: TimeFilter,
+    /// A copy that follows a shorter partition starts at its end, and drops records up to here.
+    first_offset: i64,
     worker: Worker,
     translators: Vec<(RecordPart, SchemaTranslator)>,
     pub deletions: Option<Deletions>,
-    /// Whether `--map` has changed a record. `None` until it has had one with a value.
-    has_edited: Option<bool>,
     out: Output,
 }
 
@@ -86,40 +87,26 @@ impl<'a> RecordTransform<'a> {
         }
 
         let bounds = [filter.range.from, filter.range.to];
+        let first_offset = match filter.range.from {
+            Some(OffsetExpr::At(offset)) if args.follow => {
+                i64::try_from(offset).unwrap_or(i64::MAX)
+            }
+            _ => 0,
+        };
         let has_work = bounds.iter().any(|bound| matches!(bound, Some(OffsetExpr::Time(_))))
+            || first_offset > 0
             || !filter.pipeline.selection.is_empty()
             || filter.pipeline.map.is_some()
             || !translators.is_empty();
         has_work.then(|| RecordTransform {
             filter,
             times: TimeFilter::bounded(filter.range),
+            first_offset,
             worker: filter.pipeline.worker(),
             translators,
             deletions: None,
-            has_edited: None,
             out,
         })
-    }
-
-    /// Warns if `--map` did nothing. For a mask, that is what a misspelled field looks like.
-    pub fn warn_if_unedited(&self) {
-        if self.has_edited == Some(false) {
-            self.out.warn("--map changed no record in this run; check the names of its fields");
-        }
-    }
-
-    fn note_edits(&mut self, record: &RecordView<'_>, results: &[InputRecord<'_>]) {
-        let Some(map) = &self.filter.pipeline.map else { return };
-        let converts = map.key_schema.is_some() || map.value_schema.is_some();
-        if converts || self.has_edited == Some(true) || record.value.is_none() {
-            return;
-        }
-        match results {
-            [result] => self.has_edited = Some(!is_same(record, result)),
-            // Either the map or a filter has dropped the record.
-            [] if !self.filter.pipeline.selection.is_empty() => {}
-            _ => self.has_edited = Some(true),
-        }
     }
 
     /// Returns what to write for a tombstone that the pipeline has dropped.
@@ -192,7 +179,7 @@ impl<'a> RecordTransform<'a> {
 
 impl Transform for RecordTransform<'_> {
     fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError> {
-        if !self.times.contains(record.timestamp) {
+        if record.offset < self.first_offset || !self.times.contains(record.timestamp) {
             return Ok(Transformed::Replaced(Vec::new()));
         }
         let results = self.worker.map(record);
@@ -204,7 +191,6 @@ impl Transform for RecordTransform<'_> {
         }
         self.filter.problem_counts.add(self.worker.problems());
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
-        self.note_edits(record, &results);
 
         let mut is_unchanged = self.filter.pipeline.map.is_none() && !results.is_empty();
         for result in &mut results {
@@ -220,8 +206,11 @@ impl Transform for RecordTransform<'_> {
 
 /// Validates the filters and `--map`. A schema flag alone converts every record.
 pub fn parse_filter(args: &CopyArgs, ctx: &Context) -> anyhow::Result<Filter> {
+    // A resumed copy may need a `?` after a field that its source no longer has.
+    let optional = Regex::new(r#"(\.\w+|["\]])\?"#).expect("valid");
+    let plain = args.map.as_deref().map(|code| optional.replace_all(code, "$1"));
     let mut flags =
-        vec![args.map.as_deref(), args.key_schema.as_deref(), args.value_schema.as_deref()];
+        vec![plain.as_deref(), args.key_schema.as_deref(), args.value_schema.as_deref()];
     if flags.iter().all(Option::is_none) {
         return Filter::new(&args.filter, ctx);
     }
@@ -256,12 +245,4 @@ pub fn set_schemas(
         }
     }
     Ok(())
-}
-
-fn is_same(record: &RecordView<'_>, result: &InputRecord<'_>) -> bool {
-    let headers = record.headers.iter().map(|header| (header.name, header.value));
-    result.key.as_deref() == record.key
-        && result.value.as_deref() == record.value
-        && result.timestamp.is_none_or(|ms| ms == record.timestamp)
-        && headers.eq(result.headers.iter().map(|(name, value)| (&name[..], value.as_deref())))
 }
