@@ -1,7 +1,7 @@
-//! `klog consume -g --exec`, and the progress of a search.
+//! `klog consume --exec`, and the progress of a search.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write as _};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 
@@ -9,7 +9,8 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::support::cli::{klog, lines, ok, text};
-use crate::support::system::KillOnDrop;
+use crate::support::requirements::skip;
+use crate::support::system::{KillOnDrop, output_within, unshare};
 use crate::support::terminal::Terminal;
 use crate::support::transcript::check_against;
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -22,6 +23,7 @@ const PROTOCOLS: [&str; 3] = [
     "-Xpartition.assignment.strategy=cooperative-sticky",
     "--protocol=consumer",
 ];
+const GROUP_FLAGS: [&str; 2] = ["-g", "--share"];
 
 /// A member of group `g` that consumes topic `t`.
 struct Member {
@@ -77,6 +79,7 @@ impl Member {
 /// Starts a broker whose topic `t` has the values 1 to `count` in each partition.
 fn node_with_records(partitions_count: u32, count: u32) -> Node {
     let node = Node::start_with(&[
+        "--set=group.share.min.record.lock.duration.ms=1000",
         "--set=group.min.session.timeout.ms=1000",
         "--set=group.consumer.min.heartbeat.interval.ms=100",
         "--set=group.consumer.heartbeat.interval.ms=100",
@@ -190,6 +193,142 @@ fn command_is_killed_when_the_session_expires() {
         member.wait_for_warning("session has expired");
         node.signal(Signal::SIGCONT);
         assert_eq!(member.line().unwrap(), "1 started", "{protocol}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn time_limit_kills_all_processes_of_a_command() {
+    let node = node_with_records(1, 1);
+    // One child has another process group, and one has another session and no environment.
+    let script = r#"echo "$(cat) started"; bash -c 'set -m; cat <&3 & wait' &
+        env -i setsid cat <&3 & wait"#;
+    let mut member = Member::start(&node, script, "--exec-timeout 2s --retries 0");
+    assert_eq!(member.wait(), (Some(1), vec!["1 started".to_owned()]));
+    member.wait_for_warning("for t-0, offset 0 is still running after 1s; its limit is 2s");
+    member.wait_for_warning("failed (timed out after 2s) for t-0, offset 0");
+    assert_eq!(unprocessed(&node), "1\n");
+}
+
+#[test]
+fn background_process_keeps_its_stderr_and_delays_nothing() {
+    let node = node_with_records(1, 2);
+    ok(&node, &["topic", "create", "dlq"], b"");
+    let script = "{ cat <&3; echo late >&2; } > /dev/null & echo early $(cat) >&2; false";
+    let mut member = Member::start(&node, script, "-e --retries 0 --dead-letter dlq");
+    until("klog exits", TEST_TIMEOUT, || member.process.0.try_wait().unwrap());
+    let letters = text(&node, &["consume", "dlq", "-e", "--jq", ".headers[-1].value"]);
+    assert_eq!(letters, "early 1\nearly 2\n");
+    member.release();
+    member.wait_for_warning("late\nlate\n");
+}
+
+/// Runs a script in a shell with job control on a terminal. `take` consumes topic `t` in group `g`.
+fn on_terminal(node: &Node, group_flag: &str, script: &str) -> Terminal {
+    let take = format!(r#"take() {{ "$0" consume t -b {} {group_flag} g "$@"; }}"#, node.address());
+    let mut shell = Command::new("setsid");
+    shell.args(["--ctty", "env", "--default-signal=INT,TSTP", "bash", "-c"]);
+    shell.args([&format!("set -m; {take}; {script}"), env!("CARGO_BIN_EXE_klog")]);
+    Terminal::start(shell)
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn command_has_no_terminal() {
+    for flag in GROUP_FLAGS {
+        let node = node_with_records(1, 1);
+        let command = "cat /dev/tty; [ -t 1 ] || [ -t 2 ] || { echo a; echo b >&2; cat; }";
+        let terminal = on_terminal(&node, flag, &format!("take -c 1 --exec '{command}'"));
+        terminal.wait_for_text("\na\nb\n1\n");
+        assert!(terminal.text().starts_with("cat: /dev/tty: "), "{}", terminal.text());
+        terminal.wait_for_success();
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn ctrl_c_interrupts_the_commands_of_a_share_group() {
+    let node = node_with_records(1, 1);
+    let script = "take --exec 'cat; exec cat <&3' 3<&0";
+    let mut terminal = on_terminal(&node, "--share", script);
+    terminal.wait_for_text("1\n");
+    terminal.press("\x03");
+    terminal.wait_for_text("the command failed (signal: 2");
+}
+
+/// Presses Ctrl-Z while a command runs for the only record, and waits until all its processes have
+/// stopped. Enter then runs `fg`, and a line in the returned FIFO ends the command.
+fn suspend_command(node: &Node, group_flag: &str, flags: &str) -> (Terminal, File) {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("fifo");
+    nix::unistd::mkfifo(&path, nix::sys::stat::Mode::S_IRWXU).unwrap();
+    let fifo = File::options().read(true).write(true).open(&path).unwrap();
+    let command = r#"setsid sh -c "echo pids $$ \$\$ .; read line <&3"; echo command ended"#;
+    let script = format!(
+        "take -e {flags} --exec '{command}' 3< {}; echo stopped $?; read; fg; echo exit $?",
+        path.display()
+    );
+    let mut terminal = on_terminal(node, group_flag, &script);
+    terminal.wait_for_text(" .\n");
+    let screen = terminal.text();
+    terminal.press("\x1a");
+    terminal.wait_for_text("stopped 148");
+    for pid in screen.split_whitespace().skip(1).take(2) {
+        until("the command stops", TEST_TIMEOUT, || {
+            let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+            status.contains("(stopped)").then_some(())
+        });
+    }
+    (terminal, fifo)
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn ctrl_z_stops_the_command_and_fg_continues_it() {
+    for flag in GROUP_FLAGS {
+        let node = node_with_records(1, 1);
+        let (mut terminal, mut fifo) = suspend_command(&node, flag, "");
+        fifo.write_all(b"\n").unwrap();
+        terminal.press("\n");
+        terminal.wait_for_text("command ended\nexit 0");
+        assert!(!terminal.text().contains("killed"), "{}", terminal.text());
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn fg_does_not_continue_a_command_whose_record_another_member_has_taken() {
+    let session = "-Xsession.timeout.ms=2000 -Xheartbeat.interval.ms=100";
+    for (flag, flags) in [("-g", session), ("--share", "")] {
+        let node = node_with_records(1, 1);
+        ok(&node, &["group", "config", "set", "g", "share.record.lock.duration.ms=2000"], b"");
+        let (mut terminal, mut fifo) = suspend_command(&node, flag, flags);
+        fifo.write_all(b"\n").unwrap();
+        assert_eq!(text(&node, &["consume", "t", flag, "g", "-c", "1"]), "1\n");
+        terminal.press("\n");
+        terminal.wait_for_text("exit 0");
+        let screen = terminal.text();
+        assert!(screen.contains("killed the command for t-0, offset 0"), "{screen}");
+        assert!(!screen.contains("command ended"), "{screen}");
+    }
+}
+
+#[test]
+fn pid_1_reaps_orphans() {
+    let namespace = || unshare(&["--pid", "--fork", "--mount-proc", "--kill-child"]);
+    if !namespace().arg("true").output().is_ok_and(|output| output.status.success()) {
+        return skip("PID namespaces");
+    }
+    for flag in GROUP_FLAGS {
+        let node = node_with_records(1, 3);
+        // A signal can be sent to a zombie until it is reaped.
+        let script = "orphan=$(sleep 100 > /dev/null & echo $!); kill $orphan; \
+            while kill -0 $orphan; do sleep 0.01; done; echo $PPID $(cat)";
+        let mut command = namespace();
+        command.args([env!("CARGO_BIN_EXE_klog"), "consume", "t", "-b", node.address()]);
+        command.args([flag, "g", "-c", "3", "--exec", script]);
+        let output = output_within(&mut command, TEST_TIMEOUT);
+        assert!(output.status.success() && output.stdout == b"1 1\n1 2\n1 3\n", "{output:?}");
     }
 }
 

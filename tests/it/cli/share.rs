@@ -188,6 +188,14 @@ fn failed_commands_are_retried_up_to_the_delivery_limit() {
 }
 
 #[test]
+fn a_command_that_exceeds_its_time_limit_fails() {
+    let shell = Shell::with_records(1);
+    let hanging = "take -c 1 --exec-timeout 100ms --exec 'sleep 1000; :'";
+    shell.run(hanging, 1, "failed (timed out after 100ms) on delivery 1 of t-0, offset 0");
+    shell.check("take -e", "1\n");
+}
+
+#[test]
 fn an_outage_of_the_command_drops_no_record() {
     let shell = Shell::with_records(3);
     let failing = "take --retry-delay 0s --exec 'echo $(cat) $KLOG_RECORD_DELIVERY_COUNT; false'";
@@ -389,6 +397,7 @@ fn invalid_flags_fail_before_the_group_is_created() {
         ("-X enable.auto.commit=false", "omit --share"),
         ("-F <(echo enable.auto.commit=false)", "omit --share"),
         ("-j 2", "requires --exec"),
+        ("--exec-timeout 1s", "requires --exec"),
         ("--exec cat -j 0", "between 1 and"),
         ("--exec ' '", "is empty"),
         ("--exec 'cat |'", "invalid command"),

@@ -4,6 +4,7 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -28,6 +29,8 @@ const SLOW_SHUTDOWN_MESSAGE: &str =
 
 /// The pending SIGINTs with their origin, which distinguishes Ctrl-C from `kill`.
 static INTERRUPTS: Mutex<Option<SignalsInfo<WithRawSiginfo>>> = Mutex::new(None);
+/// Whether a Ctrl-C was read from [`INTERRUPTS`] and not taken yet.
+static HAS_CTRL_C: AtomicBool = AtomicBool::new(false);
 
 /// Sends `signal` to the terminal's foreground process group, as Ctrl-C and Ctrl-Z do outside raw
 /// mode.
@@ -51,9 +54,17 @@ pub fn listen() -> io::Result<ShutdownSignals> {
 
 /// Returns whether Ctrl-C was pressed since [`listen`] or the previous call.
 pub fn take_ctrl_c() -> bool {
+    has_ctrl_c() && HAS_CTRL_C.swap(false, Ordering::Relaxed)
+}
+
+/// Like [`take_ctrl_c`], but a later call reports the same Ctrl-C.
+pub fn has_ctrl_c() -> bool {
     let Ok(mut interrupts) = INTERRUPTS.lock() else { return false };
     let received: Vec<_> = interrupts.iter_mut().flat_map(SignalsInfo::pending).collect();
-    received.iter().any(sys::is_from_terminal)
+    if received.iter().any(sys::is_from_terminal) {
+        HAS_CTRL_C.store(true, Ordering::Relaxed);
+    }
+    HAS_CTRL_C.load(Ordering::Relaxed)
 }
 
 /// Terminates the process with SIGINT if Ctrl-C was pressed. Call it when a subcommand has failed.

@@ -494,6 +494,12 @@ impl Consumer {
         self.shared.state().session_end.is_some_and(|end| Instant::now() < end)
     }
 
+    /// Makes [`Self::has_session`] false until the coordinator confirms the membership again.
+    #[doc(hidden)]
+    pub fn expire_session(&self) {
+        self.shared.state().session_end = None;
+    }
+
     /// Returns whether a queued event revokes this partition or reports it lost. If so, its
     /// unprocessed records can be dropped: the next owner resumes from the committed offset.
     pub fn is_revocation_pending(&self, tp: &TopicPartition) -> bool {

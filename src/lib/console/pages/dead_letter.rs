@@ -17,16 +17,23 @@ pub fn original_topic(headers: &[HeaderView<'_>]) -> Option<TopicName> {
 /// The error of a dead letter, for a row of the record list.
 pub struct ErrorPreview {
     full: Preview,
-    /// An exception class without its package, which would fill the column.
+    /// An exception class without its package, which would fill the column, or the last line of a
+    /// command's stderr.
     short: Preview,
 }
 
 impl ErrorPreview {
     /// Returns `None` if the headers name no error.
     pub fn of(headers: &[HeaderView<'_>]) -> Option<ErrorPreview> {
-        let error = parse(headers).error();
+        let headers = parse(headers);
+        let error = headers.error();
         if error.is_empty() {
             return None;
+        }
+        let last_line = headers.stderr.and_then(|text| text.rsplit(|byte| *byte == b'\n').next());
+        if let Some(line) = last_line {
+            let full = Preview::of(Some(&[error, b": ", line].concat()));
+            return Some(ErrorPreview { full, short: Preview::of(Some(line)) });
         }
         let short = without_package(error);
         Some(ErrorPreview { full: Preview::of(Some(error)), short: Preview::of(Some(short)) })

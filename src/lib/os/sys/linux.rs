@@ -32,8 +32,10 @@ pub const DAMAGE_ERRNO: c_int = libc::EUCLEAN;
 pub const HAS_INDEPENDENT_LOCKS: bool = true;
 /// The poll event of a socket whose peer has closed its write side, even if unread data remains.
 pub const PEER_CLOSED: PollFlags = PollFlags::RDHUP;
-/// The flags that detach a spawned process: `POSIX_SPAWN_SETSID`, which `nix` does not define.
-pub const SPAWN_DETACHED: PosixSpawnFlags = PosixSpawnFlags::from_bits_retain(0x80);
+/// `POSIX_SPAWN_SETSID`, which `nix` does not define.
+pub const SPAWN_SESSION: PosixSpawnFlags = PosixSpawnFlags::from_bits_retain(0x80);
+/// The flags that detach a spawned process.
+pub const SPAWN_DETACHED: PosixSpawnFlags = SPAWN_SESSION;
 
 /// The size of a "kB" in `/proc/PID/status`.
 const STATUS_UNIT: u64 = 1024;
@@ -294,6 +296,18 @@ pub fn user_of(pid: i32) -> Option<u32> {
 /// Returns the parent of a process, unless it is outside this PID namespace.
 pub fn parent_of(pid: i32) -> Option<i32> {
     status_field(pid, "PPid:")?.parse().ok().filter(|parent| *parent != 0)
+}
+
+/// Waits until any child has exited, and returns its pid without reaping it. Fails if there is no
+/// child. Only PID 1 needs this.
+pub fn wait_for_exited_child() -> io::Result<i32> {
+    // SAFETY: the struct has only integers, for which zero is valid. The call writes one such
+    // struct, and sets its pid if it succeeds.
+    unsafe {
+        let mut info: siginfo_t = std::mem::zeroed();
+        let done = libc::waitid(libc::P_ALL, 0, &raw mut info, libc::WEXITED | libc::WNOWAIT);
+        if done == 0 { Ok(info.si_pid()) } else { Err(io::Error::last_os_error()) }
+    }
 }
 
 /// Returns the status of a process that has exited and need not be our child. `handle` is from

@@ -26,6 +26,7 @@ pub const BOOT_ID_SOURCE: &str = "sysctl kern.bootsessionuuid";
 pub const DAMAGE_ERRNO: c_int = libc::EDEVERR;
 pub const HAS_INDEPENDENT_LOCKS: bool = false;
 pub const PEER_CLOSED: PollFlags = PollFlags::HUP;
+pub const SPAWN_SESSION: PosixSpawnFlags = PosixSpawnFlags::from_bits_retain(SPAWN_SETSID);
 /// The second flag closes every descriptor that is not passed explicitly.
 pub const SPAWN_DETACHED: PosixSpawnFlags =
     PosixSpawnFlags::from_bits_retain(SPAWN_SETSID | libc::POSIX_SPAWN_CLOEXEC_DEFAULT);
@@ -189,7 +190,11 @@ pub fn user_of(pid: i32) -> Option<u32> {
     kinfo(pid).map(|info| word(&info, KINFO_USER))
 }
 
-/// macOS does not record who holds an `flock`.
+/// Always fails, because PID 1 is launchd.
+pub fn wait_for_exited_child() -> io::Result<i32> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// This and the next three serve only processes with a handle, and macOS has no handles.
 pub fn parent_of(_pid: i32) -> Option<i32> {
     None
@@ -207,6 +212,7 @@ pub fn stdin_has_writers(_pid: i32, _pipe: u64) -> bool {
     true
 }
 
+/// macOS does not record who holds an `flock`.
 pub fn lock_holder(_: &Path) -> Option<i32> {
     None
 }

@@ -50,6 +50,11 @@ pub struct ConsumeArgs {
     /// Run up to N commands at a time [default: 1]
     #[arg(short, long, value_name = "N", hide_short_help = true)]
     pub jobs: Option<usize>,
+    /// Kill a command after this time [default: no limit]
+    ///
+    /// Its children are killed too, and the attempt counts as a failure. 0s means no limit.
+    #[arg(long, value_name = "DURATION", hide_short_help = true, value_parser = args::duration)]
+    pub exec_timeout: Option<Duration>,
     /// Wait after a failed command [default: 200ms]
     ///
     /// The delay doubles with each further failure, up to 30s.

@@ -7,8 +7,9 @@ use klog::types::TopicName;
 use super::args::ConsumeArgs;
 use super::backlog::Backlog;
 use super::exec::dead_letter::DeadLetters;
+use super::exec::member;
 use super::exec::processor::Processor;
-use super::exec::{member, runner};
+use super::exec::runner::Runner;
 use super::mode::Mode;
 use super::options::{AUTO_COMMIT, Options};
 use super::plan::Plan;
@@ -29,14 +30,14 @@ const FETCH_MIN_BYTES: (&str, &str) = ("fetch.min.bytes", "1");
 
 pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     let mode = Mode::new(&args, &ctx.connection)?;
+    let runner = mode.exec().map(|exec| Runner::start(exec, ctx.out)).transpose()?;
     let mut options = Options::new(&args, ctx)?;
     if let Some(exec) = mode.exec() {
-        runner::check_syntax(&exec.command)?;
         exec.adapt(&mut options);
     }
-    if let Mode::Share(share, exec) = &mode {
+    if let Mode::Share(share, _) = &mode {
         share::ShareOptions::adapt(&mut options);
-        return share::run(share, exec.as_ref(), &options, ctx);
+        return share::run(share, runner.as_ref(), &options, ctx);
     }
 
     let dead_letter = mode.exec().and_then(|exec| exec.dead_letter.as_ref());
@@ -78,10 +79,10 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         if matches!(mode, Mode::LastPerKey) {
             return last_per_key::run(sink, consumer, &plan).await;
         }
-        let Some(exec) = mode.exec() else {
+        let Some(runner) = &runner else {
             return Poller::start(sink, consumer, plan, &topics).await?.run().await;
         };
-        let processor = Processor::new(exec, dead_letters, options.count, ctx.out);
+        let processor = Processor::new(runner, dead_letters, options.count, ctx.out);
         member::run(sink, consumer, plan, &topics, processor).await
     })
 }

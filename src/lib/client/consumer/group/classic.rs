@@ -319,12 +319,13 @@ impl ClassicProtocol {
         let config = client.config();
         loop {
             tokio::time::sleep(shared.config.heartbeat_interval).await;
+            let sent_at = Instant::now();
             if let Err(error) = client.request(Target::Broker(coordinator), &request).send().await {
                 client.mark_unresponsive(coordinator);
                 return error;
             }
             // A member cannot expire while the coordinator delays its request.
-            self.member.renew_session(shared.config.session_timeout);
+            self.member.renew_session(sent_at, shared.config.session_timeout);
             // An error response would have arrived by now. The coordinator is waiting for other
             // members, so earlier errors are obsolete.
             if started.elapsed() >= config.request_timeout.min(config.api_timeout / 2) {
@@ -345,16 +346,21 @@ impl ClassicProtocol {
         let coordinator = client.coordinator(group).await?;
         // If the coordinator stalls, the member needs the rest of its session to find the next one.
         let timeout = shared.config.session_timeout * 2 / 3;
+        let sent_at = Instant::now();
         let response = client
             .request(Target::Broker(coordinator), &request)
             .timeout(timeout, "session.timeout.ms")
             .send()
             .await?;
-        self.check(response.error_code)
+        self.check_as_of(response.error_code, sent_at)
+    }
+
+    fn check(&self, code: i16) -> Result<(), Interrupt> {
+        self.check_as_of(code, Instant::now())
     }
 
     /// Interprets the error code of a response, which also tells whether the session goes on.
-    fn check(&self, code: i16) -> Result<(), Interrupt> {
+    fn check_as_of(&self, code: i16, time: Instant) -> Result<(), Interrupt> {
         let result = match ErrorCode::from(code) {
             ErrorCode::None => Ok(()),
             ErrorCode::RebalanceInProgress => Err(Interrupt::Rebalance),
@@ -363,7 +369,7 @@ impl ClassicProtocol {
         };
         match result {
             Ok(()) | Err(Interrupt::Rebalance) => {
-                self.member.renew_session(self.member.shared.config.session_timeout);
+                self.member.renew_session(time, self.member.shared.config.session_timeout);
             }
             Err(Interrupt::Fenced | Interrupt::Fatal(_)) => self.member.end_session(),
             Err(Interrupt::Retriable(_)) => {}

@@ -245,6 +245,7 @@ impl ConsumerProtocol {
         let call = client
             .request(Target::Broker(coordinator), &request)
             .timeout(self.timeout(), "group.consumer.heartbeat.interval.ms");
+        let sent_at = Instant::now();
         let response = call.send().await?;
         match ErrorCode::from(response.error_code) {
             ErrorCode::None => {}
@@ -255,7 +256,7 @@ impl ConsumerProtocol {
             }
             code => return Err(self.member.error(code, response.error_message).into()),
         }
-        self.on_response(response);
+        self.on_response(response, sent_at);
         Ok(())
     }
 
@@ -315,13 +316,14 @@ impl ConsumerProtocol {
             .collect()
     }
 
-    fn on_response(&mut self, response: ConsumerGroupHeartbeatResponse) {
+    fn on_response(&mut self, response: ConsumerGroupHeartbeatResponse, sent_at: Instant) {
         self.needs_full_heartbeat = false;
         self.interval = Duration::from_millis(
             u64::try_from(response.heartbeat_interval_ms).unwrap_or_default(),
         );
         // Brokers do not report their session timeout, but it spans several heartbeats.
-        self.member.renew_session(self.member.shared.config.session_timeout.max(3 * self.interval));
+        let session_timeout = self.member.shared.config.session_timeout.max(3 * self.interval);
+        self.member.renew_session(sent_at, session_timeout);
         if let Some(id) = response.member_id {
             self.member.id = id;
         }

@@ -154,9 +154,10 @@ impl Member {
         Interrupt::Fenced
     }
 
-    /// Records that the coordinator keeps the member for `timeout` from now.
-    pub fn renew_session(&self, timeout: Duration) {
-        self.shared.state().session_end = Some(Instant::now() + timeout);
+    /// Records that the coordinator keeps the member for `timeout` from `since`. A heartbeat counts
+    /// from when it was sent, because the process may have been stopped before it read the response.
+    pub fn renew_session(&self, since: Instant, timeout: Duration) {
+        self.shared.state().session_end = Some(since + timeout);
     }
 
     pub fn end_session(&self) {

@@ -18,6 +18,7 @@ pub use acquired::{ShareDelivery, ShareRecords};
 
 use super::group::{self, random_member_id};
 use crate::client::{Client, ClientError, lock};
+use crate::host::Instant;
 use crate::host::JoinSet;
 use crate::types::{TopicId, TopicName, TopicPartition};
 use member::ShareProtocol;
@@ -180,6 +181,12 @@ impl ShareConsumer {
                 state.acknowledge(delivery, outcome);
             }
         });
+    }
+
+    /// Returns whether an unacknowledged delivery still has its lock. If not, another member may
+    /// have acquired the record.
+    pub fn is_locked(&self, delivery: &ShareDelivery) -> bool {
+        lock(&self.shared.state).is_locked(delivery, Instant::now())
     }
 
     /// Returns whether the consumer has an assignment, holds no records, and got none in its last

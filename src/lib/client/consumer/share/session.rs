@@ -59,7 +59,10 @@ pub(super) struct Session {
     /// The partitions of the last fetch.
     fetched: BTreeSet<PartitionKey>,
     locks: BTreeMap<PartitionKey, Locks>,
-    renew_interval: Duration,
+    /// When the last request was sent.
+    sent_at: Option<Instant>,
+    /// Zero until the broker has reported it.
+    lock_timeout: Duration,
     renew_at: Option<Instant>,
 }
 
@@ -67,8 +70,8 @@ pub(super) struct Session {
 #[derive(Debug)]
 struct Locks {
     tp: TopicPartition,
-    /// The fetch id of each offset that the caller has not acknowledged.
-    held: BTreeMap<i64, u64>,
+    /// The offsets that the caller has not acknowledged.
+    held: BTreeMap<i64, Lock>,
     /// The held offsets for which no renewal has failed.
     renewable: BTreeSet<i64>,
     /// Unsent acknowledgements: the last offset and the type, by first offset.
@@ -76,6 +79,13 @@ struct Locks {
     /// If the request in flight names this partition, the number of records that it accepts or
     /// rejects.
     sent: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Lock {
+    fetch_id: u64,
+    /// When the request that acquired or last renewed the lock was sent.
+    since: Instant,
 }
 
 impl Session {
@@ -87,13 +97,21 @@ impl Session {
         self.locks.values().any(|locks| !locks.is_empty())
     }
 
-    pub fn acknowledge(&mut self, delivery: &ShareDelivery, outcome: AcknowledgeType) {
+    pub fn is_locked(&self, delivery: &ShareDelivery, now: Instant) -> bool {
+        self.lock_of(delivery)
+            .is_some_and(|lock| self.lock_timeout.is_zero() || now < lock.since + self.lock_timeout)
+    }
+
+    fn lock_of(&self, delivery: &ShareDelivery) -> Option<&Lock> {
         let Origin { partition, fetch_id, .. } = delivery.origin;
+        let lock = self.locks.get(&partition)?.held.get(&delivery.offset().get())?;
+        (lock.fetch_id == fetch_id).then_some(lock)
+    }
+
+    pub fn acknowledge(&mut self, delivery: &ShareDelivery, outcome: AcknowledgeType) {
         let offset = delivery.offset().get();
-        if let Some(locks) = self
-            .locks
-            .get_mut(&partition)
-            .filter(|locks| locks.held.get(&offset) == Some(&fetch_id))
+        if self.lock_of(delivery).is_some()
+            && let Some(locks) = self.locks.get_mut(&delivery.origin.partition)
         {
             locks.held.remove(&offset);
             locks.renewable.remove(&offset);
@@ -136,6 +154,7 @@ impl Session {
             return None;
         };
         self.in_flight = Some(kind);
+        self.sent_at = Some(now);
 
         let is_renew_ack = kind == InFlight::Renew;
         let mut partitions = Vec::new();
@@ -154,11 +173,13 @@ impl Session {
 
     pub fn fetch_request(
         &mut self,
+        now: Instant,
         fetch_id: u64,
         records_max: usize,
         template: ShareFetchRequest,
     ) -> ShareFetchRequest {
         self.fetch_id = fetch_id;
+        self.sent_at = Some(now);
         self.in_flight = Some(InFlight::Fetch { records_max });
         self.locks.retain(|key, locks| self.assigned.contains_key(key) || !locks.is_empty());
         for (key, tp) in &self.assigned {
@@ -209,7 +230,8 @@ impl Session {
                     fetch_id: self.fetch_id,
                 };
                 if let Some(locks) = self.locks.get_mut(&origin.partition) {
-                    let acquired = locks.acquire(origin, data, check_crcs);
+                    let acquired =
+                        locks.acquire(origin, self.sent_at.unwrap_or(now), data, check_crcs);
                     results.push(acquired);
                 }
             }
@@ -249,6 +271,8 @@ impl Session {
                     count = std::mem::take(&mut locks.renewable).len();
                 }
                 events.extend(locks.unconfirmed(count, &error));
+            } else if self.in_flight == Some(InFlight::Renew) {
+                locks.confirm_renewal(self.sent_at.unwrap_or(now));
             }
         }
         self.complete(now, response.acquisition_lock_timeout_ms);
@@ -276,9 +300,9 @@ impl Session {
         }
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         if let Ok(ms @ 1..) = u64::try_from(lock_timeout_ms) {
-            self.renew_interval = Duration::from_millis(ms) / 3;
+            self.lock_timeout = Duration::from_millis(ms);
         }
-        let renew_at = now + self.renew_interval.max(Duration::from_millis(100));
+        let renew_at = now + (self.lock_timeout / 3).max(Duration::from_millis(100));
         self.renew_at = Some(self.renew_at.map_or(renew_at, |earlier| earlier.min(renew_at)));
     }
 
@@ -313,9 +337,18 @@ impl Locks {
         })
     }
 
+    fn confirm_renewal(&mut self, sent_at: Instant) {
+        for offset in &self.renewable {
+            if let Some(lock) = self.held.get_mut(offset) {
+                lock.since = sent_at;
+            }
+        }
+    }
+
     fn acquire(
         &mut self,
         origin: Origin,
+        sent_at: Instant,
         mut data: ResponsePartition,
         check_crcs: bool,
     ) -> Result<ShareRecords, ClientError> {
@@ -327,7 +360,10 @@ impl Locks {
         for delivery in records.deliveries() {
             // If the lock of an earlier delivery has expired, this one replaces it.
             self.pending.remove(&delivery.offset().get());
-            self.held.insert(delivery.offset().get(), origin.fetch_id);
+            self.held.insert(
+                delivery.offset().get(),
+                Lock { fetch_id: origin.fetch_id, since: sent_at },
+            );
             self.renewable.insert(delivery.offset().get());
         }
         self.pending.extend(

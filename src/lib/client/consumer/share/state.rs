@@ -84,6 +84,11 @@ impl State {
         }
     }
 
+    pub fn is_locked(&self, delivery: &ShareDelivery, now: Instant) -> bool {
+        let session = self.sessions.get(&delivery.origin.broker);
+        session.is_some_and(|session| session.is_locked(delivery, now))
+    }
+
     pub fn close(&mut self) {
         self.is_closing = true;
     }
@@ -226,7 +231,7 @@ impl State {
                 template.max_wait_ms = 0;
             }
             self.last_fetch_id += 1;
-            let request = session.fetch_request(self.last_fetch_id, records_max, template);
+            let request = session.fetch_request(now, self.last_fetch_id, records_max, template);
             requests.push((broker, Request::Fetch(request)));
         }
     }

@@ -42,6 +42,8 @@ pub struct ErrorHeaders<'a> {
     /// Spring wraps each exception of a listener in the same class, so the root cause is more
     /// specific.
     cause: Option<&'a [u8]>,
+    /// The end of what the command of `klog consume --exec` wrote to stderr.
+    pub stderr: Option<&'a [u8]>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +67,7 @@ enum Field {
     Offset,
     Error,
     Cause,
+    Stderr,
 }
 
 impl<'a> ErrorHeaders<'a> {
@@ -79,12 +82,17 @@ impl<'a> ErrorHeaders<'a> {
                 last = Some(framework);
             }
             let found = &mut all[framework as usize];
+            if matches!(field, Field::Topic) {
+                // A silent command adds no such header, so an earlier one would remain.
+                found.stderr = None;
+            }
             let slot = match field {
                 Field::Topic => &mut found.topic,
                 Field::Partition => &mut found.partition,
                 Field::Offset => &mut found.offset,
                 Field::Error => &mut found.error,
                 Field::Cause => &mut found.cause,
+                Field::Stderr => &mut found.stderr,
             };
             if framework != Framework::Quarkus || slot.is_none() {
                 *slot = header.value;
@@ -142,6 +150,7 @@ fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
         b"__klog.errors.partition" => (Klog, Field::Partition),
         b"__klog.errors.offset" => (Klog, Field::Offset),
         b"__klog.errors.message" => (Klog, Field::Error),
+        b"__klog.errors.stderr" => (Klog, Field::Stderr),
         _ => return None,
     })
 }

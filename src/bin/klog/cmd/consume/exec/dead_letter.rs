@@ -1,14 +1,14 @@
 //! `--dead-letter`: copies a record that keeps failing to another topic.
 
-use std::process::ExitStatus;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use klog::client::{Acks, ClientConfig, ClientError, Header, NewRecord, Producer};
+use klog::client::{Acks, ClientConfig, ClientError, ErrorCode, Header, NewRecord, Producer};
 use klog::types::{TopicName, TopicPartition};
 
 use super::queue::QueuedRecord;
+use super::runner::Outcome;
 use crate::cmd::consume::subscription::Subscription;
 use crate::error::Failure;
 use crate::output::Output;
@@ -82,7 +82,7 @@ impl DeadLetters {
         tp: &TopicPartition,
         queued: &QueuedRecord,
         delivery_count: u32,
-        status: ExitStatus,
+        outcome: Outcome,
     ) -> BoxFuture<'static, Result<(), ClientError>> {
         let errors = [
             ("topic", tp.topic.to_string()),
@@ -90,7 +90,7 @@ impl DeadLetters {
             ("offset", queued.record.offset.to_string()),
             ("group", self.group.clone()),
             ("delivery.count", delivery_count.to_string()),
-            ("message", status.to_string()),
+            ("message", outcome.ending.to_string()),
         ];
         let errors = errors.map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), value));
         let QueuedRecord { record, compression } = queued.clone();
@@ -107,16 +107,34 @@ impl DeadLetters {
                 key: name.as_bytes(),
                 value: Some(value.as_bytes()),
             });
-            let headers: Vec<Header<'_>> = own.chain(added).collect();
+            let mut headers: Vec<Header<'_>> = own.chain(added).collect();
+            let required_count = headers.len();
+            let stderr_name = format!("{HEADER_PREFIX}stderr");
+            if !outcome.stderr.is_empty() {
+                let value = Some(outcome.stderr.as_bytes());
+                headers.push(Header { key: stderr_name.as_bytes(), value });
+            }
             let letter = NewRecord {
                 key: view.key,
                 value: view.value,
                 headers: &headers,
                 ..NewRecord::default()
             };
-            writer.send(&letter).await?;
+            match writer.send(&letter).await {
+                // The record matters more than the command's output.
+                Err(error) if is_too_large(&error) && headers.len() > required_count => {
+                    let headers = &headers[..required_count];
+                    writer.send(&NewRecord { headers, ..letter }).await?
+                }
+                sent => sent?,
+            };
             Ok(())
         };
         write.boxed()
     }
+}
+
+fn is_too_large(error: &ClientError) -> bool {
+    matches!(error, ClientError::RecordTooLarge { .. })
+        || matches!(error.code(), Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge))
 }

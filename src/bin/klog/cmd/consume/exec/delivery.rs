@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use nix::libc::{SIGHUP, SIGINT, SIGTERM};
 
 use super::options::ExecOptions;
+use super::runner::{Ending, Outcome};
 
 /// A service manager signals klog and its commands in any order. If a termination signal has ended
 /// the last attempt, klog waits this long for its own before it gives the record up.
@@ -29,11 +30,11 @@ pub struct Delivery {
 }
 
 /// The next action for a delivery: run the command, or give up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub enum Step {
     Run,
-    /// The record has used up its retries. This was the last status.
-    GiveUp(ExitStatus),
+    /// The record has used up its retries. This was the last outcome.
+    GiveUp(Outcome),
 }
 
 /// The action after a failed command. `Split` retries a batch record by record.
@@ -76,25 +77,21 @@ impl Delivery {
         };
     }
 
-    pub fn fail(
-        &mut self,
-        status: ExitStatus,
-        options: &ExecOptions,
-        now: Instant,
-    ) -> AfterFailure {
+    pub fn fail(&mut self, outcome: Outcome, options: &ExecOptions, now: Instant) -> AfterFailure {
         self.failures = self.failures.saturating_add(1);
         if self.failures <= options.retries {
             let delay = options.retry_delay(self.failures);
             self.delay = (now, delay);
             return AfterFailure::Retry(delay);
         }
-        self.delay = (now, if is_terminated(status) { SIGNAL_GRACE } else { Duration::ZERO });
+        let is_signalled = matches!(outcome.ending, Ending::Exited(it) if is_terminated(it));
+        self.delay = (now, if is_signalled { SIGNAL_GRACE } else { Duration::ZERO });
         if self.current_count() > 1 {
             self.split_after = Some(self.delivery_count);
             self.failures = 0;
             return AfterFailure::Split;
         }
-        self.step = Step::GiveUp(status);
+        self.step = Step::GiveUp(outcome);
         AfterFailure::GiveUp
     }
 }

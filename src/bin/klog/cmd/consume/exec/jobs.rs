@@ -3,38 +3,41 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::process::ExitStatus;
 
 use futures_util::future::BoxFuture;
 use klog::client::ClientError;
 use klog::types::TopicPartition;
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 
-use super::process_group::ProcessGroup;
-use super::runner::{self, Invocation};
+use super::invocation::Invocation;
+use super::process_tree::ProcessTree;
+use super::runner::{Outcome, Runner, Running};
 
-#[derive(Default)]
-pub struct Jobs {
+pub struct Jobs<'a> {
+    pub runner: &'a Runner<'a>,
     tasks: JoinSet<(TopicPartition, JobResult)>,
     running: BTreeMap<TopicPartition, Job>,
-    idle_groups: Vec<ProcessGroup>,
 }
 
 struct Job {
     task: AbortHandle,
     /// `None` for a dead letter.
-    group: Option<ProcessGroup>,
+    tree: Option<ProcessTree>,
 }
 
 pub enum JobResult {
-    Command(io::Result<ExitStatus>),
+    Command(io::Result<Outcome>),
     DeadLetter(Result<(), ClientError>),
 }
 
 /// A task that has ended. Pass it to [`Jobs::finish`].
 pub type Joined = Result<(Id, (TopicPartition, JobResult)), JoinError>;
 
-impl Jobs {
+impl<'a> Jobs<'a> {
+    pub fn new(runner: &'a Runner<'a>) -> Jobs<'a> {
+        Jobs { runner, tasks: JoinSet::new(), running: BTreeMap::new() }
+    }
+
     pub fn count(&self) -> usize {
         self.running.len()
     }
@@ -50,17 +53,13 @@ impl Jobs {
     pub fn start_command(
         &mut self,
         tp: &TopicPartition,
-        mut invocation: Invocation,
-        input: Vec<u8>,
+        invocation: &Invocation,
+        records: String,
     ) -> anyhow::Result<()> {
-        let mut group = self.take_group()?;
-        group.add(&mut invocation);
-        let child = invocation.spawn()?;
+        let Running { tree, outcome } = self.runner.spawn(invocation, records)?;
         let own_tp = tp.clone();
-        let task = self
-            .tasks
-            .spawn(async move { (own_tp, JobResult::Command(runner::feed(child, &input).await)) });
-        self.running.insert(tp.clone(), Job { task, group: Some(group) });
+        let task = self.tasks.spawn(async move { (own_tp, JobResult::Command(outcome.await)) });
+        self.running.insert(tp.clone(), Job { task, tree: Some(tree) });
         Ok(())
     }
 
@@ -71,7 +70,7 @@ impl Jobs {
     ) {
         let own_tp = tp.clone();
         let task = self.tasks.spawn(async move { (own_tp, JobResult::DeadLetter(write.await)) });
-        self.running.insert(tp.clone(), Job { task, group: None });
+        self.running.insert(tp.clone(), Job { task, tree: None });
     }
 
     /// Waits for a task to end. Returns `None` at once if there is none. Cancel safe.
@@ -92,33 +91,22 @@ impl Jobs {
         if self.running.get(&tp).is_none_or(|job| job.task.id() != id) {
             return Ok(None);
         }
-        if let Some(Job { group: Some(group), .. }) = self.running.remove(&tp) {
-            self.idle_groups.push(group);
-        }
+        self.running.remove(&tp);
         Ok(Some((tp, result)))
     }
 
     /// Kills the partition's command, or stops waiting for its dead letter. Returns whether a
     /// command was running.
     pub fn kill(&mut self, tp: &TopicPartition) -> bool {
-        let Some(Job { group: Some(group), .. }) = self.running.remove(tp) else {
+        let Some(Job { tree: Some(tree), .. }) = self.running.remove(tp) else {
             return false;
         };
-        group.kill();
+        self.runner.children.kill(tree);
         true
-    }
-
-    fn take_group(&mut self) -> anyhow::Result<ProcessGroup> {
-        while let Some(mut group) = self.idle_groups.pop() {
-            if group.is_alive() {
-                return Ok(group);
-            }
-        }
-        ProcessGroup::start()
     }
 }
 
-impl Drop for Jobs {
+impl Drop for Jobs<'_> {
     fn drop(&mut self) {
         for tp in self.partitions() {
             self.kill(&tp);

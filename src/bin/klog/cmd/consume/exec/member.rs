@@ -7,6 +7,7 @@
 //! - A poll completes a revocation. So the loop stops polling until the commands of the revoked
 //!   partitions have ended or are killed, and their offsets are committed.
 //! - No command runs without a session, because its partition may have another owner.
+//! - After Ctrl-Z, the commands stay stopped until those without a session are killed.
 //! - After a signal or an error, nothing starts: no command, no retry and no dead letter.
 
 use std::collections::BTreeSet;
@@ -85,7 +86,7 @@ impl Member<'_, '_> {
                 self.on_job_end(joined);
             }
             self.check_stop();
-            self.kill_overdue();
+            self.supervise_commands();
             let started = Instant::now();
             let wait = self.start_jobs();
             if self.is_catching_up {
@@ -136,6 +137,20 @@ impl Member<'_, '_> {
         let result = self.processor.finish(joined, self.stop.is_some());
         self.stop_on_error(result);
         self.poller.waits.last_record = Instant::now();
+    }
+
+    /// Kills overdue commands, and continues the others if Ctrl-Z has stopped them.
+    fn supervise_commands(&mut self) {
+        let children = &self.processor.jobs.runner.children;
+        let Some(suspension) = children.suspension() else { return self.kill_overdue() };
+        // A rebalance removes a silent member after this time, even if its session lasts longer.
+        let config = self.config();
+        let allowed = config.poll_interval_max.saturating_sub(config.heartbeat_interval);
+        if suspension.since.elapsed() >= allowed {
+            self.poller.consumer.expire_session();
+        }
+        self.kill_overdue();
+        children.resume(suspension);
     }
 
     /// Kills the commands that must not run any longer.

@@ -1,14 +1,20 @@
-//! `--exec`: passes records to a command. `options.rs` and `runner.rs` also serve `--share`. The
-//! other files are for `-g`:
+//! `--exec`: passes records to a command.
 //!
-//! `Member (polls, commits) → Processor (a queue and a delivery for each partition) → Jobs`
+//! With `-g`: `Member (polls, commits) → Processor (a queue and a delivery for each partition) →
+//! Jobs → Runner`. `--share` has its own loop around the `Runner`.
+//!
+//! The `Runner` starts an `Invocation` as one of klog's `Children`, times it and relays its output.
 
+pub mod children;
 pub mod dead_letter;
 pub mod delivery;
+pub mod invocation;
 mod jobs;
 pub mod member;
 pub mod options;
-mod process_group;
+pub mod process_tree;
 pub mod processor;
 mod queue;
+mod relay;
 pub mod runner;
+mod shell;

@@ -11,7 +11,7 @@ use crate::cmd::consume::args::ConsumeArgs;
 use crate::cmd::consume::options::{Layout, Options, first_given};
 use crate::error::Failure;
 
-/// Each running command needs up to three file descriptors, and the usual limit is 1024.
+/// A running command needs up to three file descriptors, and the usual limit is 1024.
 const JOBS_MAX: usize = 256;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The retry delay does not grow beyond this.
@@ -24,6 +24,7 @@ const BATCH_WAIT: Duration = Duration::from_millis(200);
 pub struct ExecOptions {
     pub command: String,
     pub jobs: usize,
+    pub timeout: Option<Duration>,
     retry_delay: Duration,
     pub retries: u32,
     pub dead_letter: Option<TopicName>,
@@ -58,6 +59,7 @@ impl ExecOptions {
         Ok(Some(ExecOptions {
             command: command.clone(),
             jobs,
+            timeout: args.exec_timeout.filter(|timeout| !timeout.is_zero()),
             retry_delay: args.retry_delay.unwrap_or(RETRY_DELAY),
             retries: args.retries.unwrap_or(RETRIES),
             dead_letter,
@@ -94,6 +96,7 @@ fn check_combinations(args: &ConsumeArgs) -> Result<(), Failure> {
     ]);
     let exec_flag = first_given(&[
         ("--jobs", args.jobs.is_some()),
+        ("--exec-timeout", args.exec_timeout.is_some()),
         ("--retry-delay", args.retry_delay.is_some()),
     ]);
     if let (Some(flag), None) = (exec_flag.or(group_flag), &args.exec) {

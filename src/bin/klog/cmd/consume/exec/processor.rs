@@ -1,7 +1,6 @@
 //! Runs the commands for the queued records of all partitions, and writes the dead letters.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -10,10 +9,11 @@ use klog::types::{Offset, TopicPartition};
 
 use super::dead_letter::DeadLetters;
 use super::delivery::{AfterFailure, Delivery, Step};
+use super::invocation::Invocation;
 use super::jobs::{JobResult, Jobs, Joined};
 use super::options::ExecOptions;
 use super::queue::PartitionQueue;
-use super::runner::{self, Invocation};
+use super::runner::{Outcome, Runner};
 use crate::cmd::consume::printer::Printer;
 use crate::error::Failure;
 use crate::output::Output;
@@ -29,7 +29,7 @@ pub struct Processor<'a> {
     options: &'a ExecOptions,
     dead_letters: Option<DeadLetters>,
     partitions: BTreeMap<TopicPartition, Partition>,
-    pub jobs: Jobs,
+    pub jobs: Jobs<'a>,
     /// The partition that started a job last. The others go first next time.
     last_started: Option<TopicPartition>,
     /// The value of `-c`.
@@ -50,16 +50,16 @@ struct Partition {
 
 impl<'a> Processor<'a> {
     pub fn new(
-        options: &'a ExecOptions,
+        runner: &'a Runner<'a>,
         dead_letters: Option<DeadLetters>,
         count: Option<u64>,
         out: Output,
     ) -> Processor<'a> {
         Processor {
-            options,
+            options: runner.options,
             dead_letters,
             partitions: BTreeMap::new(),
-            jobs: Jobs::default(),
+            jobs: Jobs::new(runner),
             last_started: None,
             count,
             finished_count: 0,
@@ -221,24 +221,24 @@ impl<'a> Processor<'a> {
         else {
             return Ok(());
         };
-        if let Step::GiveUp(status) = delivery.step {
+        if let Step::GiveUp(outcome) = delivery.step.clone() {
             let delivery_count = delivery.delivery_count;
-            return self.give_up(tp, delivery_count, status);
+            return self.give_up(tp, delivery_count, outcome);
         }
 
         delivery.delivery_count = delivery.delivery_count.saturating_add(1);
-        let script = &self.options.command;
         let batch = queue.batch();
         let count = delivery.current_count();
+        let inputs: Vec<&[u8]> = batch.range(..count).map(|record| &record.input[..]).collect();
+        let input = inputs.concat();
         let invocation = if self.options.batch.is_some() {
             let offsets = batch[0].offset()..=batch[count - 1].offset();
-            Invocation::for_batch(script, tp, &offsets, count, delivery.delivery_count)
+            Invocation::for_batch(tp, &offsets, count, delivery.delivery_count, input)
         } else {
             let record = &batch[0].queued.record;
-            record.with_view(|view| Invocation::for_record(script, view, delivery.delivery_count))
+            record.with_view(|view| Invocation::for_record(view, delivery.delivery_count, input))
         };
-        let inputs: Vec<&[u8]> = batch.range(..count).map(|record| &record.input[..]).collect();
-        self.jobs.start_command(tp, invocation, inputs.concat())
+        self.jobs.start_command(tp, &invocation, self.partitions[tp].describe(tp))
     }
 
     /// Starts to write the dead letter of a record that has used up its retries. Fails if that ends
@@ -247,20 +247,21 @@ impl<'a> Processor<'a> {
         &mut self,
         tp: &TopicPartition,
         delivery_count: u32,
-        status: ExitStatus,
+        outcome: Outcome,
     ) -> anyhow::Result<()> {
         let first = &self.partitions[tp].queue.batch()[0];
         let Some(dead_letters) = &self.dead_letters else {
             let message = format!(
-                "the command failed ({status}) for {tp}, offset {}, after {}; the record is not \
+                "the command failed ({}) for {tp}, offset {}, after {}; the record is not \
                  committed",
+                outcome.ending,
                 first.offset(),
                 count_of(delivery_count.into(), "attempt"),
             );
             let hint = "the next run starts at this record; --dead-letter TOPIC sets it aside";
             return Err(Failure::failed("exec_failed", message).hint(hint).into());
         };
-        let write = dead_letters.write(tp, &first.queued, delivery_count, status);
+        let write = dead_letters.write(tp, &first.queued, delivery_count, outcome);
         self.jobs.start_dead_letter(tp, write);
 
         self.dead_letters_in_a_row += 1;
@@ -286,12 +287,13 @@ impl<'a> Processor<'a> {
         let Some(partition) = self.partitions.get_mut(&tp) else { return Ok(()) };
         let records = partition.describe(&tp);
         match result {
-            JobResult::Command(status) => {
-                let status = status.context("cannot run the command of --exec")?;
-                runner::check_runnable(status, || format!("did not commit {records}"))?;
-                if !status.success() {
+            JobResult::Command(outcome) => {
+                let outcome = outcome.context("cannot run the command of --exec")?;
+                let ending = outcome.ending;
+                ending.check_runnable(|| format!("did not commit {records}"))?;
+                if !ending.is_success() {
                     let next =
-                        if is_stopping { None } else { partition.fail(status, self.options) };
+                        if is_stopping { None } else { partition.fail(outcome, self.options) };
                     let consequence = match next {
                         None => "not committed".to_owned(),
                         Some(AfterFailure::Retry(Duration::ZERO)) => "retrying".to_owned(),
@@ -300,7 +302,7 @@ impl<'a> Processor<'a> {
                         Some(AfterFailure::GiveUp) => "no retries are left".to_owned(),
                     };
                     self.out.warn(format!(
-                        "the command failed ({status}) for {records}; {consequence}"
+                        "the command failed ({ending}) for {records}; {consequence}"
                     ));
                     return Ok(());
                 }
@@ -341,9 +343,9 @@ impl Partition {
         }
     }
 
-    fn fail(&mut self, status: ExitStatus, options: &ExecOptions) -> Option<AfterFailure> {
+    fn fail(&mut self, outcome: Outcome, options: &ExecOptions) -> Option<AfterFailure> {
         let delivery = self.delivery.as_mut()?;
-        Some(delivery.fail(status, options, Instant::now()))
+        Some(delivery.fail(outcome, options, Instant::now()))
     }
 
     /// Removes the current records, and returns their number.

@@ -1,154 +1,243 @@
-//! Starts the command of `--exec`, with its input and the variables that describe it.
+//! Runs the command of `--exec`: feeds it, relays its output and limits its time.
 
-use std::collections::BTreeMap;
-use std::ffi::OsStr;
-use std::io;
-use std::ops::RangeInclusive;
-use std::os::unix::ffi::OsStrExt;
-use std::process::{ExitStatus, Stdio};
+use std::fmt;
+use std::io::{self, IsTerminal as _};
+use std::os::fd::AsFd;
+use std::pin::pin;
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
-use klog::internal::records::record::RecordView;
-use klog::internal::types::CollectMap as _;
-use klog::types::{Offset, TopicPartition};
-use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, Command};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use jiff::SignedDuration;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::unix::pipe::Sender;
+use tokio::sync::{oneshot, watch};
+use tokio::task::spawn_blocking;
 
+use super::children::Children;
+use super::invocation::Invocation;
+use super::options::ExecOptions;
+use super::process_tree::ProcessTree;
+use super::relay::{Relay, Stream};
+use super::shell::{self, NO_SHELL};
 use crate::error::Failure;
+use crate::output::Output;
 
-pub const SHELL: &str = "/bin/sh";
-pub const NO_SHELL: &str = "cannot start /bin/sh for --exec";
-/// Records choose the names of header variables, so the prefix keeps them away from `PATH` and the
-/// like.
-const PREFIX: &str = "KLOG_RECORD_";
-/// The space for key and headers. Linux guarantees 128 KiB for all arguments and variables.
-const VARIABLE_BYTES_MAX: usize = 64 << 10;
+/// A command is reported after this time or half of its limit, and again whenever its time has
+/// doubled.
+const SLOW_AFTER: Duration = Duration::from_secs(30);
+/// Reports do not come earlier than this, however short the limit is.
+const SLOW_AFTER_MIN: Duration = Duration::from_secs(1);
 
-/// The command for one record or batch, ready to start.
-pub struct Invocation(Command);
+/// Starts commands. Dropping it kills those that still run.
+pub struct Runner<'a> {
+    pub options: &'a ExecOptions,
+    pub children: Arc<Children>,
+    /// A command never gets a terminal, on which it would start a pager and wait for a key.
+    relays_stdout: bool,
+    stderr: StderrRoute,
+    out: Output,
+}
 
-impl Invocation {
-    /// Omits a key or header that is null, contains NUL or does not fit. Of repeated headers, the
-    /// last one counts.
-    pub fn for_record(script: &str, record: &RecordView<'_>, delivery_count: u32) -> Invocation {
-        let metadata = [
-            ("TOPIC", record.topic.to_owned()),
-            ("PARTITION", record.partition.to_string()),
-            ("OFFSET", record.offset.to_string()),
-            ("TIMESTAMP", record.timestamp.to_string()),
-            ("DELIVERY_COUNT", delivery_count.to_string()),
-        ];
-        let mut command = shell(script, &metadata);
-        let letter = |byte: &u8| {
-            if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' }
+#[derive(Clone, Copy)]
+enum StderrRoute {
+    Inherited,
+    Relayed,
+    /// Both streams are terminals. One pipe keeps their order.
+    WithStdout,
+}
+
+/// A command that has started. It gets its input once `outcome` is polled.
+pub struct Running {
+    pub tree: ProcessTree,
+    pub outcome: BoxFuture<'static, io::Result<Outcome>>,
+}
+
+#[derive(Clone)]
+pub struct Outcome {
+    pub ending: Ending,
+    /// The end of the command's stderr. It may be empty without `--dead-letter`.
+    pub stderr: String,
+}
+
+/// How a command has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    Exited(ExitStatus),
+    /// It was killed at this limit.
+    TimedOut(Duration),
+}
+
+/// Waits for the end of one command.
+struct Monitor {
+    children: Arc<Children>,
+    tree: ProcessTree,
+    /// Names the command's records.
+    records: String,
+    limit: Option<Duration>,
+    out: Output,
+}
+
+impl<'a> Runner<'a> {
+    /// Fails if the command is invalid. Call it before any other thread starts.
+    pub fn start(options: &'a ExecOptions, out: Output) -> anyhow::Result<Runner<'a>> {
+        shell::check_syntax(&options.command)?;
+        let relays_stdout = io::stdout().is_terminal();
+        let stderr = match (options.dead_letter.is_some(), io::stderr().is_terminal()) {
+            (false, false) => StderrRoute::Inherited,
+            (false, true) if relays_stdout => StderrRoute::WithStdout,
+            (true, _) | (false, true) => StderrRoute::Relayed,
         };
-        let headers: BTreeMap<String, Option<&[u8]>> = record
-            .headers
-            .iter()
-            .map(|header| {
-                (
-                    format!("{PREFIX}HEADER_{}", String::from_iter(header.name.iter().map(letter))),
-                    header.value,
-                )
-            })
-            .collect_map();
+        let children = Children::start().context("cannot prepare to run commands")?;
+        Ok(Runner { options, children, relays_stdout, stderr, out })
+    }
 
-        let mut free = VARIABLE_BYTES_MAX;
-        for (name, value) in [(format!("{PREFIX}KEY"), record.key)].into_iter().chain(headers) {
-            if let Some(value) =
-                value.filter(|value| name.len() + value.len() <= free && !value.contains(&0))
-            {
-                free -= name.len() + value.len();
-                command.env(name, OsStr::from_bytes(value));
+    /// Starts a command. `records` names its records in messages.
+    pub fn spawn(&self, invocation: &Invocation, records: String) -> anyhow::Result<Running> {
+        self.try_spawn(invocation, records).context(NO_SHELL)
+    }
+
+    fn try_spawn(&self, invocation: &Invocation, records: String) -> io::Result<Running> {
+        let (stdin, input_pipe) = io::pipe()?;
+        let input_pipe = Sender::from_owned_fd(input_pipe.into())?;
+        let stdout = self.relays_stdout.then(|| Relay::open(Stream::Stdout));
+        let (stdout_relay, stdout) = stdout.transpose()?.unzip();
+        let (stderr_relay, stderr) = match (self.stderr, &stdout) {
+            (StderrRoute::Relayed, _) => Some(Relay::open(Stream::Stderr)?).unzip(),
+            (StderrRoute::WithStdout, Some(stdout)) => (None, Some(stdout.try_clone()?)),
+            (StderrRoute::Inherited | StderrRoute::WithStdout, _) => (None, None),
+        };
+        let streams = [
+            Some(stdin.as_fd()),
+            stdout.as_ref().map(AsFd::as_fd),
+            stderr.as_ref().map(AsFd::as_fd),
+        ];
+        let (tree, exit) =
+            self.children.spawn_command(&self.options.command, invocation, streams)?;
+
+        let children = Arc::clone(&self.children);
+        let monitor =
+            Monitor { children, tree, records, limit: self.options.timeout, out: self.out };
+        let input = invocation.input.clone();
+        let outcome = async move {
+            let (exit_sender, exited) = watch::channel(());
+            let relay = |relay| run_relay(relay, exited.clone(), &monitor.children);
+            let ending = async {
+                let mut ending = pin!(monitor.wait(exit));
+                // The command does not have to read its input.
+                let ending = tokio::select! {
+                    ending = &mut ending => ending,
+                    fed = feed(input_pipe, &input) => ending.await.and_then(|it| fed.map(|()| it)),
+                };
+                exit_sender.send_replace(());
+                ending
+            };
+            let (ending, stdout, stderr) =
+                tokio::join!(ending, relay(stdout_relay), relay(stderr_relay));
+            stdout?;
+            Ok(Outcome { ending: ending?, stderr: stderr? })
+        };
+        Ok(Running { tree, outcome: outcome.boxed() })
+    }
+}
+
+impl Drop for Runner<'_> {
+    fn drop(&mut self) {
+        self.children.close();
+    }
+}
+
+impl Monitor {
+    async fn wait(&self, mut exit: oneshot::Receiver<ExitStatus>) -> io::Result<Ending> {
+        let started = self.children.now();
+        let mut limit = self.limit.unwrap_or(Duration::MAX);
+        let mut report_at = (limit / 2).clamp(SLOW_AFTER_MIN, SLOW_AFTER);
+        let mut elapsed = Duration::ZERO;
+        let mut timed_out = None;
+        loop {
+            let wait = report_at.min(limit).saturating_sub(elapsed);
+            if let Ok(status) = tokio::time::timeout(wait, &mut exit).await {
+                return Ok(timed_out.unwrap_or(Ending::Exited(status.map_err(io::Error::other)?)));
+            }
+            elapsed = self.children.now().saturating_duration_since(started);
+            if elapsed >= limit {
+                let children = Arc::clone(&self.children);
+                let tree = self.tree;
+                let was_running = spawn_blocking(move || children.kill(tree)).await?;
+                timed_out = was_running.then_some(Ending::TimedOut(limit));
+                limit = Duration::MAX;
+            } else if elapsed >= report_at {
+                self.report(report_at);
+                report_at = report_at.saturating_mul(2);
             }
         }
-        Invocation(command)
     }
 
-    /// Describes `records_count` records of `--batch`. Their offsets may have gaps.
-    pub fn for_batch(
-        script: &str,
-        tp: &TopicPartition,
-        offsets: &RangeInclusive<Offset>,
-        records_count: usize,
-        delivery_count: u32,
-    ) -> Invocation {
-        let metadata = [
-            ("TOPIC", tp.topic.to_string()),
-            ("PARTITION", tp.partition.to_string()),
-            ("FIRST_OFFSET", offsets.start().to_string()),
-            ("LAST_OFFSET", offsets.end().to_string()),
-            ("COUNT", records_count.to_string()),
-            ("DELIVERY_COUNT", delivery_count.to_string()),
-        ];
-        Invocation(shell(script, &metadata))
-    }
-
-    pub fn command(&mut self) -> &mut Command {
-        &mut self.0
-    }
-
-    /// Must run on the main thread: the runtime's threads block signals, and a child would inherit
-    /// that mask.
-    pub fn spawn(&mut self) -> anyhow::Result<Child> {
-        self.0.spawn().context(NO_SHELL)
+    fn report(&self, elapsed: Duration) {
+        let limit = match self.limit {
+            Some(limit) => format!("its limit is {}", duration_text(limit)),
+            None => "--exec-timeout sets a limit".to_owned(),
+        };
+        let message = format!(
+            "the command for {} is still running after {}; {limit}",
+            self.records,
+            duration_text(elapsed)
+        );
+        let out = self.out;
+        // A blocked stderr must not delay the time limit.
+        spawn_blocking(move || out.warn(message));
     }
 }
 
-/// Writes the command's input and waits for its exit. The command does not have to read the input.
-pub async fn feed(mut child: Child, input: &[u8]) -> io::Result<ExitStatus> {
-    let mut stdin = child.stdin.take().expect("stdin is piped");
-    let written = tokio::select! {
-        written = stdin.write_all(input) => written,
-        status = child.wait() => return status,
-    };
-    drop(stdin);
-    let status = child.wait().await;
-    match written {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
-        Ok(()) | Err(_) => status,
+impl Ending {
+    pub fn is_success(self) -> bool {
+        matches!(self, Ending::Exited(status) if status.success())
+    }
+
+    /// Fails on the shell's statuses for "not executable" and "not found". Every other record would
+    /// fail too, so none may be given up. `consequence` says what happens to this one.
+    pub fn check_runnable(self, consequence: impl FnOnce() -> String) -> Result<(), Failure> {
+        if !matches!(self, Ending::Exited(status) if matches!(status.code(), Some(126 | 127))) {
+            return Ok(());
+        }
+        let message = format!("the command of --exec cannot be run ({self}); {}", consequence());
+        let hint = "check the program's path and permissions";
+        Err(Failure::failed("exec_failed", message).hint(hint))
     }
 }
 
-/// Has the shell parse the command without running it. A syntax error would otherwise fail every
-/// record until it is given up.
-pub fn check_syntax(command: &str) -> anyhow::Result<()> {
-    let output = std::process::Command::new(SHELL)
-        .args(["-n", "-c", "--", command])
-        .output()
-        .context(NO_SHELL)?;
-    if !output.status.success() {
-        return Err(Failure::usage(format!(
-            "invalid command for --exec: {}",
-            String::from_utf8_lossy(&output.stderr).trim()
-        ))
-        .into());
-    }
-    Ok(())
-}
-
-/// Fails on the shell's statuses for "not executable" and "not found". Every other record would
-/// fail too, so none may be given up. `consequence` says what happens to this one.
-pub fn check_runnable(
-    status: ExitStatus,
-    consequence: impl FnOnce() -> String,
-) -> Result<(), Failure> {
-    if !matches!(status.code(), Some(126 | 127)) {
-        return Ok(());
-    }
-    let message = format!("the command of --exec cannot be run ({status}); {}", consequence());
-    Err(Failure::failed("exec_failed", message).hint("check the program's path and permissions"))
-}
-
-/// Returns the command with these variables, and without those that klog has inherited.
-fn shell(script: &str, metadata: &[(&str, String)]) -> Command {
-    let mut command = Command::new(SHELL);
-    command.args(["-c", "--", script]).stdin(Stdio::piped());
-    for (name, _) in std::env::vars_os() {
-        if name.as_bytes().starts_with(PREFIX.as_bytes()) {
-            command.env_remove(name);
+impl fmt::Display for Ending {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Ending::Exited(status) => status.fmt(f),
+            Ending::TimedOut(limit) => write!(f, "timed out after {}", duration_text(*limit)),
         }
     }
-    command.envs(metadata.iter().map(|(name, value)| (format!("{PREFIX}{name}"), value)));
-    command
+}
+
+/// Writes a command's input and closes the pipe.
+async fn feed(mut pipe: Sender, input: &[u8]) -> io::Result<()> {
+    match pipe.write_all(input).await {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+async fn run_relay(
+    relay: Option<Relay>,
+    exited: watch::Receiver<()>,
+    children: &Children,
+) -> io::Result<String> {
+    match relay {
+        Some(relay) => relay.run(exited, children).await,
+        None => Ok(String::new()),
+    }
+}
+
+/// Formats a duration as in `1m 30s`.
+fn duration_text(duration: Duration) -> String {
+    format!("{:#}", SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX))
 }

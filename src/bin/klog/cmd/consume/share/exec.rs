@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::ControlFlow;
-use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -18,63 +17,36 @@ use klog::types::{Offset, TopicPartition};
 use tokio::task::JoinSet;
 
 use super::format::{Formatted, format_record};
-use super::queue::Queue;
-use crate::cmd::consume::exec::options::ExecOptions;
-use crate::cmd::consume::exec::runner::{self, Invocation};
+use super::queue::{POLL_TIMEOUT, Queue};
+use crate::cmd::consume::exec::invocation::Invocation;
+use crate::cmd::consume::exec::process_tree::ProcessTree;
+use crate::cmd::consume::exec::runner::{Outcome, Runner, Running};
 use crate::cmd::consume::printer::Printer;
 use crate::error::Failure;
 use crate::output::is_peer_closed;
 use crate::output::report::count_of;
+use crate::process::signals;
 
 /// Runs up to `-j` commands at a time. Always waits for the running ones before it returns.
 pub async fn run(
     queue: &mut Queue<'_>,
     printer: Printer<'_>,
-    options: &ExecOptions,
+    runner: &Runner<'_>,
 ) -> anyhow::Result<()> {
     let mut workers = Workers {
-        options,
+        runner,
         printer,
         running: JoinSet::new(),
+        jobs: Vec::new(),
         delayed: Vec::new(),
         consecutive_failures: 0,
         failed: BTreeSet::new(),
         error: None,
     };
+    // A lost lock does not count for `-c`, so the queue can reopen while the last commands run.
     while queue.is_open() && workers.error.is_none() {
-        // The commands inherit stdout, so they would all fail.
-        if is_peer_closed(&io::stdout()) {
-            workers.record_error(Err(io::Error::from(io::ErrorKind::BrokenPipe).into()));
-            break;
-        }
-        let result = workers.retry_due(queue);
-        workers.record_error(result);
-        let busy = workers.running.len() + workers.delayed.len();
-        let result = tokio::select! {
-            biased;
-            Some(job) = workers.running.join_next() => workers.finish(queue, job?),
-            records = queue.poll(options.jobs.saturating_sub(busy)) => match records {
-                Ok(Some(records)) => workers.start(queue, &records),
-                Ok(None) if busy == 0 => queue.check_end().await,
-                Ok(None) => Ok(()),
-                Err(error) => Err(error.into()),
-            },
-        };
-        workers.record_error(result);
-    }
-
-    let mut can_poll = true;
-    while !workers.running.is_empty() {
-        for delayed in workers.delayed.drain(..) {
-            queue.acknowledge(&[delayed.job.delivery], AcknowledgeType::Release);
-        }
-        tokio::select! {
-            Some(job) = workers.running.join_next() => {
-                let result = workers.finish(queue, job?);
-                workers.record_error(result);
-            }
-            result = queue.release_arrivals(), if can_poll => can_poll = result.is_ok(),
-        }
+        take_records(&mut workers, queue).await?;
+        finish_running(&mut workers, queue).await?;
     }
 
     match (workers.error, workers.failed.len()) {
@@ -87,10 +59,63 @@ pub async fn run(
     }
 }
 
+async fn take_records(workers: &mut Workers<'_>, queue: &mut Queue<'_>) -> anyhow::Result<()> {
+    while queue.is_open() && workers.error.is_none() {
+        // The commands inherit stdout, so they would all fail.
+        if is_peer_closed(&io::stdout()) {
+            workers.record_error(Err(io::Error::from(io::ErrorKind::BrokenPipe).into()));
+            break;
+        }
+        workers.supervise_commands(queue);
+        let result = workers.retry_due(queue);
+        workers.record_error(result);
+        let jobs = workers.runner.options.jobs;
+        let busy = workers.running.len() + workers.delayed.len();
+        let result = tokio::select! {
+            biased;
+            Some(job) = workers.running.join_next() => workers.finish(queue, job?),
+            records = queue.poll(jobs.saturating_sub(busy)) => match records {
+                Ok(Some(records)) => workers.start(queue, &records),
+                Ok(None) if busy == 0 => queue.check_end().await,
+                Ok(None) => Ok(()),
+                Err(error) => Err(error.into()),
+            },
+        };
+        workers.record_error(result);
+    }
+    Ok(())
+}
+
+async fn finish_running(workers: &mut Workers<'_>, queue: &mut Queue<'_>) -> anyhow::Result<()> {
+    let mut can_poll = true;
+    let mut is_interrupted = false;
+    while !workers.running.is_empty() {
+        workers.supervise_commands(queue);
+        if !is_interrupted && signals::has_ctrl_c() {
+            is_interrupted = true;
+            workers.runner.children.interrupt();
+        }
+        for delayed in workers.delayed.drain(..) {
+            queue.acknowledge(&[delayed.job.delivery], AcknowledgeType::Release);
+        }
+        tokio::select! {
+            Some(job) = workers.running.join_next() => {
+                let result = workers.finish(queue, job?);
+                workers.record_error(result);
+            }
+            result = queue.release_arrivals(), if can_poll => can_poll = result.is_ok(),
+            () = tokio::time::sleep(POLL_TIMEOUT), if !can_poll => {}
+        }
+    }
+    Ok(())
+}
+
 struct Workers<'a> {
-    options: &'a ExecOptions,
+    runner: &'a Runner<'a>,
     printer: Printer<'a>,
-    running: JoinSet<FinishedJob>,
+    running: JoinSet<FinishedCommand>,
+    /// The jobs in `running` whose commands were not killed.
+    jobs: Vec<(ProcessTree, Job)>,
     delayed: Vec<DelayedRetry>,
     consecutive_failures: u32,
     /// The records whose last attempt in this process failed. Kept only if the run is bounded.
@@ -103,12 +128,11 @@ struct Job {
     tp: TopicPartition,
     delivery: ShareDelivery,
     invocation: Invocation,
-    input: Vec<u8>,
 }
 
-struct FinishedJob {
-    job: Job,
-    status: io::Result<ExitStatus>,
+struct FinishedCommand {
+    tree: ProcessTree,
+    outcome: io::Result<Outcome>,
 }
 
 /// A failed record keeps its lock and its slot for a while. Otherwise a short outage would use up
@@ -117,6 +141,21 @@ struct DelayedRetry {
     job: Job,
     since: Instant,
     delay: Duration,
+}
+
+impl Job {
+    fn describe(&self) -> String {
+        format!("{}, offset {}", self.tp, self.delivery.offset())
+    }
+
+    /// Leaves a record whose lock is lost to its next delivery.
+    fn abandon(self, queue: &mut Queue<'_>, action: &str) {
+        queue.out.warn(format!(
+            "{action} the command for {}: the record's lock was lost, so it is delivered again",
+            self.describe()
+        ));
+        queue.abandon(self.delivery);
+    }
 }
 
 impl Workers<'_> {
@@ -150,17 +189,38 @@ impl Workers<'_> {
         let headers = HeaderView::all(record);
         let view = RecordView::of(fetched, record, &headers);
         let delivery_count = delivery.count().unsigned_abs().into();
-        let invocation = Invocation::for_record(&self.options.command, &view, delivery_count);
-        self.spawn(Job { tp: fetched.tp().clone(), delivery, invocation, input })
+        let invocation = Invocation::for_record(&view, delivery_count, input);
+        let job = Job { tp: fetched.tp().clone(), delivery, invocation };
+        if queue.is_lost(delivery) {
+            job.abandon(queue, "did not start");
+            return Ok(());
+        }
+        self.spawn(job)
     }
 
-    fn spawn(&mut self, mut job: Job) -> anyhow::Result<()> {
-        let child = job.invocation.spawn()?;
-        self.running.spawn(async move {
-            let status = runner::feed(child, &job.input).await;
-            FinishedJob { job, status }
-        });
+    fn spawn(&mut self, job: Job) -> anyhow::Result<()> {
+        let Running { tree, outcome } = self.runner.spawn(&job.invocation, job.describe())?;
+        self.running.spawn(async move { FinishedCommand { tree, outcome: outcome.await } });
+        self.jobs.push((tree, job));
         Ok(())
+    }
+
+    /// Kills the commands whose locks are lost, and continues the others if Ctrl-Z has stopped them.
+    fn supervise_commands(&mut self, queue: &mut Queue<'_>) {
+        let children = &self.runner.children;
+        let suspension = children.suspension();
+        for (tree, job) in std::mem::take(&mut self.jobs) {
+            let is_lost = queue.is_lost(job.delivery);
+            let was_killed = is_lost && children.kill(tree);
+            if was_killed {
+                job.abandon(queue, "killed");
+            } else {
+                self.jobs.push((tree, job));
+            }
+        }
+        if let Some(suspension) = suspension {
+            children.resume(suspension);
+        }
     }
 
     /// Releases the failed records whose delay is over, or runs their command again.
@@ -181,16 +241,18 @@ impl Workers<'_> {
     fn finish(
         &mut self,
         queue: &mut Queue<'_>,
-        FinishedJob { job, status }: FinishedJob,
+        FinishedCommand { tree, outcome }: FinishedCommand,
     ) -> anyhow::Result<()> {
-        let status = status.context("cannot run the command of --exec")?;
+        let Some(index) = self.jobs.iter().position(|(it, _)| *it == tree) else { return Ok(()) };
+        let (_, job) = self.jobs.swap_remove(index);
+        let ending = outcome.context("cannot run the command of --exec")?.ending;
         let tp = job.tp.clone();
         let delivery = job.delivery;
         let offset = delivery.offset();
         queue.record_activity();
         // Closing the consumer releases the record.
-        runner::check_runnable(status, || format!("released {tp}, offset {offset}"))?;
-        if status.success() {
+        ending.check_runnable(|| format!("released {tp}, offset {offset}"))?;
+        if ending.is_success() {
             queue.acknowledge(&[delivery], AcknowledgeType::Accept);
             self.consecutive_failures = 0;
             self.failed.remove(&(tp, offset));
@@ -198,7 +260,7 @@ impl Workers<'_> {
         }
 
         queue.out.warn(format!(
-            "the command failed ({status}) on delivery {} of {tp}, offset {offset}",
+            "the command failed ({ending}) on delivery {} of {tp}, offset {offset}",
             delivery.count()
         ));
         if queue.is_bounded() {
@@ -218,7 +280,7 @@ impl Workers<'_> {
         }
         self.consecutive_failures = self.consecutive_failures.saturating_add(1);
         let failures = self.consecutive_failures.max(delivery.count().unsigned_abs().into());
-        let delay = self.options.retry_delay(failures);
+        let delay = self.runner.options.retry_delay(failures);
         self.delayed.push(DelayedRetry { job, since: Instant::now(), delay });
         Ok(())
     }

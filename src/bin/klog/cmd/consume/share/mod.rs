@@ -12,7 +12,7 @@ mod start;
 
 use klog::client::ShareConsumer;
 
-use super::exec::options::ExecOptions;
+use super::exec::runner::Runner;
 use super::options::{AUTO_COMMIT, Options};
 use super::printer::Printer;
 use super::selection;
@@ -27,7 +27,7 @@ use queue::{Group, Queue};
 /// Consumes until `-e`, `-c`, `--timeout`, a signal or an error ends the run.
 pub fn run(
     share: &ShareOptions,
-    exec_options: Option<&ExecOptions>,
+    runner: Option<&Runner<'_>>,
     options: &Options,
     ctx: &Context,
 ) -> anyhow::Result<()> {
@@ -70,10 +70,8 @@ pub fn run(
     let shutdown = Shutdown::install(out)?;
     let mut queue = Queue::new(&session.client, consumer, group, topics, options, shutdown, out);
     session.block_on(async {
-        let result = match exec_options {
-            Some(exec_options) => {
-                exec::run(&mut queue, Printer::new(options, false), exec_options).await
-            }
+        let result = match runner {
+            Some(runner) => exec::run(&mut queue, Printer::new(options, false), runner).await,
             None => print::run(&mut queue, Printer::new(options, out.headers)).await,
         };
         queue.close(result).await

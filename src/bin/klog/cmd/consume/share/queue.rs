@@ -23,7 +23,7 @@ use crate::output::Output;
 use crate::output::report::count_of;
 use crate::process::signals::Shutdown;
 
-const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+pub const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Errors that last for less than this, as in a leader change, are not reported.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 /// With `-e`, a partition without a stored start offset counts as finished after fetches have been
@@ -128,6 +128,19 @@ impl<'a> Queue<'a> {
     /// Returns how many more deliveries a record gets, if the broker drops it after those.
     pub fn deliveries_left(&self, delivery: ShareDelivery) -> Option<i16> {
         self.group.config.delivery_limit.map(|limit| limit.saturating_sub(delivery.count()).max(0))
+    }
+
+    /// Returns whether another member may have acquired the record. None can after its last
+    /// delivery.
+    pub fn is_lost(&self, delivery: ShareDelivery) -> bool {
+        self.deliveries_left(delivery) != Some(0) && !self.consumer.is_locked(&delivery)
+    }
+
+    /// Releases a delivery that does not count for `-c`.
+    pub fn abandon(&mut self, delivery: ShareDelivery) {
+        self.acknowledge(&[delivery], AcknowledgeType::Release);
+        self.received = self.received.saturating_sub(1);
+        self.record_activity();
     }
 
     async fn next_records(
