@@ -137,6 +137,9 @@ pub enum Readiness {
     /// The nodes are running, but none both reaches a majority of the voters and is reachable by
     /// clients. No test record was sent.
     NotAwaited,
+    /// The nodes accept clients, but the disk of one is full. No test record was sent, and no topic
+    /// was created.
+    DiskFull,
 }
 
 impl Cluster {
@@ -319,13 +322,10 @@ impl Cluster {
             return Ok(otherwise);
         }
         let ready = start::wait_until_ready(&self.home, &started, topics);
-        if self.state.has_faults() {
-            self.allowing_heal(ready).await?
-        } else {
-            ready.await?
-        }
+        let readiness =
+            if self.state.has_faults() { self.allowing_heal(ready).await? } else { ready.await? };
         self.state.drop_healed_faults(&self.home);
-        Ok(Readiness::TakesRecords)
+        Ok(readiness)
     }
 
     /// Stops nodes and starts them again.

@@ -29,7 +29,7 @@ use memmap2::{Advice, MmapMut, MmapOptions};
 use nix::sys::uio::pwritev;
 
 use super::budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
-use super::durable::is_unsupported;
+use super::durable::{is_disk_full, is_unsupported};
 use super::sys::{self, FileLength};
 use super::{FullLen, LogFile};
 use crate::host;
@@ -96,8 +96,8 @@ pub struct Appender {
     prefault: Arc<PrefaultSlot>,
     /// The end position of the space that `reserve` has allocated.
     reserved: u64,
-    /// Whether allocating the whole file was already attempted.
-    is_fully_reserved: bool,
+    /// [`Appender::preallocate`] does nothing before `end` reaches this position.
+    preallocates_from: u64,
     /// Writeback was started for all bytes before this position.
     written_back: u64,
     /// The value of `end` at the last call of `write_back`.
@@ -269,7 +269,7 @@ impl Appender {
             requested_from: None,
             prefault: Arc::default(),
             reserved: end,
-            is_fully_reserved: false,
+            preallocates_from: 0,
             written_back: end,
             last_checked_end: None,
             appends: 0,
@@ -314,6 +314,11 @@ impl Appender {
         self.file.bytes_len().ok() != Some(self.end)
     }
 
+    /// Returns the length of the tail, or 0 if it is unknown.
+    pub fn tail_bytes(&self) -> u64 {
+        self.file.bytes_len().map_or(0, |bytes_len| bytes_len.saturating_sub(self.end))
+    }
+
     /// Returns whether a window is mapped or requested.
     #[cfg(test)]
     pub fn has_window(&self) -> bool {
@@ -356,7 +361,7 @@ impl Appender {
             self.append_pwrite(parts, end)
         } else {
             self.used_window = true;
-            self.append_copy(parts)
+            self.append_copy(parts, end)
         };
 
         if let Err(error) = written {
@@ -392,6 +397,7 @@ impl Appender {
         self.check_length();
         let from = self.reserved.max(self.end);
         let ahead = if self.appends < COLD_APPENDS { 0 } else { self.end.min(RESERVED_BYTES_MAX) };
+        let ahead = if ahead == 0 { 0 } else { ahead.min(self.file.ahead_bytes_max()) };
         let to = (end + ahead).min(self.windows_end).max(end);
         let extended = self.file.allocate(FileLength::Extend, from..to);
         if extended.is_ok() {
@@ -415,18 +421,20 @@ impl Appender {
         bytes_len < PWRITE_BYTES_MIN
     }
 
-    /// Allocates the whole file with [`LogFile::allocate_whole`], which blocks once instead of many
-    /// times. It is attempted only once until the tail is cut.
-    pub fn reserve_whole(&mut self, full: FullLen) {
-        if self.is_fully_reserved {
+    /// Once the allocated space runs low, allocates up to `bytes_len` bytes after the data with
+    /// [`LogFile::preallocate`]. That blocks a few times for a whole file instead of many times.
+    pub fn preallocate(&mut self, bytes_len: u64, full: FullLen) {
+        if self.end < self.preallocates_from {
             return;
         }
         self.check_length();
-        self.is_fully_reserved = true;
-        let is_allocated = self.file.allocate_whole(self.reserved.max(self.end), full);
-        if is_allocated {
-            self.reserved = self.reserved.max(full.bytes_max);
-        }
+        let end = self.file.preallocate(self.end, bytes_len, full);
+        self.reserved = self.reserved.max(end);
+        self.preallocates_from = if end >= full.bytes_max {
+            u64::MAX
+        } else {
+            end.saturating_sub(WINDOW_BYTES_MAX).max(self.end + WINDOW_BYTES_MAX)
+        };
     }
 
     /// Writes `parts`, which end at position `end`, and any padding.
@@ -462,24 +470,32 @@ impl Appender {
             .then_some(to - end)
     }
 
-    fn append_copy(&mut self, parts: &[&[u8]]) -> io::Result<()> {
+    /// Copies `parts`, which end at position `end`, into windows. Uses `pwrite` if the disk has no
+    /// space for a window, or if the file was truncated under one.
+    fn append_copy(&mut self, parts: &[&[u8]], end: u64) -> io::Result<()> {
         let mut at = self.end;
         for part in parts {
             let mut rest = *part;
             while !rest.is_empty() {
-                let Some(copied) = self.window_at(at)?.put(at, rest) else {
+                let copied = match self.window_at(at) {
+                    Ok(window) => window.put(at, rest),
+                    Err(error) if is_disk_full(&error) => return self.append_unmapped(parts, end),
+                    Err(error) => return Err(error),
+                };
+                let Some(copied) = copied else {
                     self.was_truncated = true;
-                    self.truncate_tail()?;
-                    return self.append_pwrite(
-                        parts,
-                        self.end + parts.iter().map(|part| part.len() as u64).sum::<u64>(),
-                    );
+                    return self.append_unmapped(parts, end);
                 };
                 rest = rest.get(copied..).unwrap_or_default();
                 at += copied as u64;
             }
         }
         Ok(())
+    }
+
+    fn append_unmapped(&mut self, parts: &[&[u8]], end: u64) -> io::Result<()> {
+        self.truncate_tail()?;
+        self.append_pwrite(parts, end)
     }
 
     /// Returns the window that contains position `at`, at and after which nothing is written yet.
@@ -493,7 +509,12 @@ impl Appender {
         }
         if self.window.is_none() {
             self.check_length();
-            let end = self.window_end(at, self.window_bytes.min(INLINE_WINDOW_BYTES_MAX));
+            let allowed = self.file.ahead_bytes_max();
+            if allowed < WINDOW_BYTES_MIN {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            let bytes_len = self.window_bytes.min(INLINE_WINDOW_BYTES_MAX).min(allowed);
+            let end = self.window_end(at, bytes_len);
             self.window = Some(Window::open(&self.file, at, end)?);
             self.window_bytes = (self.window_bytes * 2).min(WINDOW_BYTES_MAX);
         }
@@ -522,8 +543,10 @@ impl Appender {
             return None;
         }
         let start = window.end();
+        self.window_bytes = self.window_bytes.min(self.file.ahead_bytes_max());
+        self.window_bytes = self.window_bytes.max(WINDOW_BYTES_MIN);
         let end = self.window_end(start, self.window_bytes);
-        if end <= start {
+        if end <= start || self.window_bytes < FILLED_WINDOW_BYTES_MIN {
             return None;
         }
         self.requested_from = Some(start);
@@ -570,7 +593,7 @@ impl Appender {
         self.appends = 0;
         self.unbuffered_appends = 0;
         self.reserved = self.end;
-        self.is_fully_reserved = false;
+        self.preallocates_from = 0;
         self.pads_from = self.pads_from.map(|_| self.end + UNPADDED_BYTES);
         self.padded = self.end;
 

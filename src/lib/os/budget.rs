@@ -6,7 +6,7 @@
 //! request.
 
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use super::sys;
 use crate::host;
@@ -14,7 +14,7 @@ use crate::host;
 /// The Linux default of `vm.max_map_count`.
 const MAPPINGS_MAX_DEFAULT: u64 = 65_530;
 
-/// The budget for segment files and client sockets. A quarter of the limit is left for short-lived
+/// The budget for segment files and accepted sockets. A quarter of the limit is left for short-lived
 /// descriptors.
 pub static DESCRIPTORS: ResourceBudget =
     ResourceBudget::new(|| sys::descriptor_limit().map_or(u64::MAX, |most| most / 4 * 3));
@@ -22,6 +22,8 @@ pub static DESCRIPTORS: ResourceBudget =
 /// The budget for append windows and mapped indexes, which is half of `vm.max_map_count`.
 pub static MAPPINGS: ResourceBudget =
     ResourceBudget::new(|| sys::mappings_max().unwrap_or(MAPPINGS_MAX_DEFAULT) / 2);
+
+static CLIENT_SOCKETS_COUNT: AtomicUsize = AtomicUsize::new(0);
 
 /// A budget for a resource that the system limits per process.
 #[derive(Debug)]
@@ -80,5 +82,38 @@ impl ResourceBudget {
 impl Drop for BudgetGuard {
     fn drop(&mut self) {
         self.0.held_count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A connection that a client may keep open, on a Kafka listener or an HTTP server. It is counted
+/// until this is dropped.
+///
+/// All such connections of the process share one limit, so that a log can always open a new
+/// segment.
+#[derive(Debug)]
+pub struct ClientSocket(());
+
+impl ClientSocket {
+    /// Counts one more connection.
+    pub fn hold() -> ClientSocket {
+        CLIENT_SOCKETS_COUNT.fetch_add(1, Ordering::Relaxed);
+        ClientSocket(())
+    }
+
+    /// Returns the limit, which is three quarters of the process's descriptors.
+    pub fn count_max() -> usize {
+        let descriptors = sys::descriptor_limit().unwrap_or(u64::MAX);
+        usize::try_from(descriptors / 4 * 3).unwrap_or(usize::MAX)
+    }
+
+    /// Returns how many connections the process has.
+    pub fn count() -> usize {
+        if host::is_simulated() { 0 } else { CLIENT_SOCKETS_COUNT.load(Ordering::Relaxed) }
+    }
+}
+
+impl Drop for ClientSocket {
+    fn drop(&mut self) {
+        CLIENT_SOCKETS_COUNT.fetch_sub(1, Ordering::Relaxed);
     }
 }

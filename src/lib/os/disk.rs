@@ -8,10 +8,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::durable::{is_out_of_files, replace, sync_dir};
-use super::make_private;
 use super::sys::{self, FileLength};
+use super::{Reserve, make_private};
 use crate::host;
 use crate::types::backoff;
+use crate::types::files::RESERVE;
 
 /// A directory of named files. Writes are durable after `sync` or `replace`. A crash may lose or
 /// tear all others.
@@ -34,6 +35,8 @@ pub trait Disk {
 pub struct DirDisk {
     dir: PathBuf,
     open: BTreeMap<String, OpenFile>,
+    /// That of the data directory, which is the parent of `dir`.
+    reserve: Reserve,
 }
 
 #[derive(Debug)]
@@ -51,7 +54,8 @@ impl DirDisk {
         if is_new && let Some(parent) = dir.parent() {
             sync_dir(parent)?;
         }
-        Ok(DirDisk { dir: dir.to_owned(), open: BTreeMap::new() })
+        let reserve = Reserve::at(dir.with_file_name(RESERVE));
+        Ok(DirDisk { dir: dir.to_owned(), open: BTreeMap::new(), reserve })
     }
 
     fn file(&mut self, name: &str) -> io::Result<&mut OpenFile> {
@@ -93,6 +97,19 @@ fn allocate_ahead(file: &File) -> io::Result<()> {
     sys::allocate(file, from..from + 2 * AHEAD_BYTES, FileLength::Keep)
 }
 
+/// Like `write_all`, but leaves in `rest` what a failure has kept from being written.
+fn write_rest(mut file: &File, rest: &mut &[u8]) -> io::Result<()> {
+    while !rest.is_empty() {
+        match file.write(rest) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => *rest = &rest[written..],
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => (),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
 impl Disk for DirDisk {
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match fs::read(self.dir.join(name)) {
@@ -102,8 +119,10 @@ impl Disk for DirDisk {
     }
 
     fn append(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let mut file = &self.file(name)?.file;
-        file.write_all(bytes)?;
+        let reserve = self.reserve.clone();
+        let file = &self.file(name)?.file;
+        let mut rest = bytes;
+        reserve.cover(bytes.len(), || write_rest(file, &mut rest))?;
         // On a full disk, later appends use up the space that was allocated earlier.
         let _ = allocate_ahead(file);
         Ok(())
@@ -123,7 +142,8 @@ impl Disk for DirDisk {
     }
 
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        retry_if_out_of_files(|| replace(&self.dir.join(name), bytes, true))?;
+        let write = || retry_if_out_of_files(|| replace(&self.dir.join(name), bytes, true));
+        self.reserve.cover(bytes.len(), write)?;
         let is_appended_to = self.open.remove(name).is_some();
         // Hide the error's kind: a "disk full" error would tell the caller that nothing has
         // changed.

@@ -15,6 +15,7 @@ mod map;
 mod memory;
 mod permissions;
 mod preallocate;
+mod reserve;
 mod sigbus;
 pub(crate) mod socket;
 pub mod sys;
@@ -23,7 +24,7 @@ pub use appender::{Appender, PrefaultJob, WriteBack};
 pub use bind::{
     Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
 };
-pub use budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
+pub use budget::{BudgetGuard, ClientSocket, DESCRIPTORS, MAPPINGS, ResourceBudget};
 pub use disk::{DirDisk, Disk};
 pub use durable::{
     DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,
@@ -39,7 +40,8 @@ pub use map::ReadMap;
 pub(crate) use memory::usable_memory;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use permissions::{check_not_planted, make_private};
-pub use preallocate::FullLen;
+pub use preallocate::{FullLen, is_excessive};
+pub use reserve::Reserve;
 #[doc(inline)]
 pub use sys::{accept_unpaced, boot_id, mount_id, stop_listening, terminate_with_parent};
 

@@ -1,18 +1,25 @@
-//! Preallocates disk space for a file.
+//! Preallocates disk space for a file, within limits that leave the other files theirs.
 //!
 //! Allocating or freeing space can block for a second on a busy disk, while the file system reads
 //! its tables and discards free blocks. Writing to preallocated space avoids that wait and is a
 //! quarter cheaper.
 
 use std::io;
+use std::ops::Range;
+use std::path::Path;
 
 use nix::sys::statvfs::fstatvfs;
 
 use super::sys::{self, FileLength};
-use super::{DiskSpace, LogFile};
+use super::{DiskSpace, LogFile, disk_space};
 
-/// One file may preallocate at most 1/8 of the free space, because other files need it too.
-const FREE_SPACE_DIVISOR: u64 = 8;
+/// Any file may preallocate one part in this many of the free space.
+const FREE_PARTS: u64 = 256;
+/// Beyond [`AMPLE_BYTES`], it may take one part in this many.
+const AMPLE_PARTS: u64 = 8;
+/// Free space that no writer uses up before the files have freed their excess, once a second. That
+/// also protects the writes of other processes.
+const AMPLE_BYTES: u64 = 4 << 30;
 
 /// The size range of a file when it is full, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -23,31 +30,53 @@ pub struct FullLen {
     pub bytes_max: u64,
 }
 
+/// Returns whether a file in `dir` with this many preallocated bytes must free them, because the
+/// disk has filled since.
+pub fn is_excessive(dir: &Path, preallocated_bytes: u64) -> bool {
+    // Twice the limit, so that an allocation does not make itself excessive.
+    let is_exceeded = |space: DiskSpace| preallocated_bytes / 2 > ahead_bytes_max(space);
+    preallocated_bytes > 0 && disk_space(dir).is_ok_and(is_exceeded)
+}
+
+/// Returns how many bytes one file may allocate ahead of its data.
+fn ahead_bytes_max(space: DiskSpace) -> u64 {
+    let free = space.bytes_usable;
+    (free / FREE_PARTS).max(free.saturating_sub(AMPLE_BYTES) / AMPLE_PARTS)
+}
+
 impl LogFile {
-    /// Allocates all space that the file will need from position `from` on, and returns whether
-    /// that succeeded.
+    /// Allocates up to `bytes_len` bytes from position `from` on, and returns the end position. It
+    /// takes less if free space is low, and nothing if the file system is copy-on-write.
     ///
-    /// The file's length becomes `bytes_min`, and the rest is allocated past its end. A full file
-    /// then needs neither truncation nor allocation. Does nothing if free space is low or the file
-    /// system is copy-on-write.
-    pub fn allocate_whole(&self, from: u64, full: FullLen) -> bool {
-        let bytes_usable = fstatvfs(&self.file).map_or(0, |stat| DiskSpace::of(&stat).bytes_usable);
-        let end = full.bytes_min.max(from);
-        let has_space = full.bytes_max.saturating_sub(from) <= bytes_usable / FREE_SPACE_DIVISOR;
-        if !has_space || sys::is_copied_on_write(&self.file) {
-            return false;
+    /// The file's length stops at `full.bytes_min`, and the rest is allocated past its end. A full
+    /// file then needs neither truncation nor allocation.
+    pub fn preallocate(&self, from: u64, bytes_len: u64, full: FullLen) -> u64 {
+        if sys::is_copied_on_write(&self.file) {
+            return from;
         }
-        if self.allocate(FileLength::Extend, from..end).is_err() {
-            return false;
+        let end = (from + bytes_len.min(self.ahead_bytes_max())).min(full.bytes_max).max(from);
+        let file_len = full.bytes_min.clamp(from, end);
+        let mut allocated = self.allocate(FileLength::Extend, from..file_len);
+        if allocated.is_ok() {
+            allocated = self.allocate(FileLength::Keep, file_len..end);
         }
-        self.allocate(FileLength::Keep, end..full.bytes_max).is_ok()
+        if allocated.is_ok() { end } else { from }
     }
 
-    pub(super) fn allocate(
-        &self,
-        length: FileLength,
-        range: std::ops::Range<u64>,
-    ) -> io::Result<()> {
+    /// Returns how many bytes this file may allocate ahead of its data.
+    pub(super) fn ahead_bytes_max(&self) -> u64 {
+        // A file system that reports no size is assumed to have space.
+        let space = fstatvfs(&self.file).ok().map(|stat| DiskSpace::of(&stat));
+        space.filter(|space| space.bytes_total > 0).map_or(u64::MAX, ahead_bytes_max)
+    }
+
+    /// Allocates space past the end of the file without changing its length. The next
+    /// [`LogFile::set_bytes_len`] frees it.
+    pub fn allocate_past_end(&self, range: Range<u64>) -> io::Result<()> {
+        self.allocate(FileLength::Keep, range)
+    }
+
+    pub(super) fn allocate(&self, length: FileLength, range: Range<u64>) -> io::Result<()> {
         if range.is_empty() {
             return Ok(());
         }

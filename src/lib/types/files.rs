@@ -40,8 +40,10 @@ pub(crate) const OUTDATED: &str = "outdated";
 pub const QUORUM_LOG: &str = "raft.log";
 /// The files of the journal. A name with `-0` would be that of a partition.
 pub(crate) const JOURNALS: [&str; 2] = ["klog-journal.0", "klog-journal.1"];
+/// Holds the disk space that a node needs to start and stop on a full disk.
+pub(crate) const RESERVE: &str = "klog-reserve";
 /// All entries of a data directory that are not partitions.
-pub const OF_NODE: [&str; 15] = [
+pub const OF_NODE: [&str; 16] = [
     LOCK,
     CLEAN,
     META,
@@ -57,6 +59,7 @@ pub const OF_NODE: [&str; 15] = [
     QUORUM,
     JOURNALS[0],
     JOURNALS[1],
+    RESERVE,
 ];
 
 /// In a partition directory: the topic id.

@@ -2,6 +2,7 @@
 //! and recover.
 
 use std::fs;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 
@@ -9,6 +10,7 @@ use klog::internal::protocol::api::k00_produce::ProduceRequest;
 use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
 
 use crate::support::cli::ok;
+use crate::support::http::{http_address, send_request};
 use crate::support::produce::Produce;
 use crate::support::raw::RawConnection;
 use crate::support::{LONG_SESSION, Node, STABLE_CONTROLLER, TEST_TIMEOUT, until};
@@ -225,4 +227,23 @@ fn follower_catches_up_on_many_partitions() {
     )
     .unwrap();
     assert!(message.contains("ready on") && !message.contains("Too many open files"), "{message}");
+}
+
+#[test]
+fn idle_http_connections_leave_descriptors_for_segments_and_clients() {
+    let data = tempfile::tempdir().unwrap();
+    let node = node(data.path(), &["--registry-listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]);
+    let registry = node.ready_line().split("registry http://").nth(1).unwrap();
+    let registry = registry.trim_end().trim_end_matches(')');
+    let request = "GET /subjects HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    // The response shows that the registry has started.
+    assert_eq!(send_request(registry, request).0, 200);
+    let mut idle = Vec::new();
+    for address in [registry, &http_address(&node)] {
+        idle.extend((0..DESCRIPTORS_MAX).map(|_| TcpStream::connect(address).unwrap()));
+    }
+    fill(&node);
+    assert!(!node.stderr().contains("Too many open files"));
+    drop(idle);
+    assert_eq!(send_request(registry, request).0, 200);
 }

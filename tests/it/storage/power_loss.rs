@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, io, thread};
 
+use nix::errno::Errno;
+use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use nix::sys::signal::Signal;
 use nix::sys::stat::major;
@@ -70,6 +72,26 @@ fn check(nodes: &[i32]) {
     assert_eq!(machines.cluster.consume("t"), lines(501..=1_101), "a trim");
 }
 
+#[tokio::test]
+#[cfg_attr(feature = "portable", ignore = "needs Linux's own calls")]
+async fn nodes_recover_on_disks_that_were_filled_after_the_power_cut() {
+    if env::var_os(IN_NAMESPACE).is_none() {
+        return run_again_in_namespace();
+    }
+    let mut machines = Machines::start(&[1, 2, 3]);
+    machines.cluster.klog("topic create t -p 1 -r 3").assert_success();
+    machines.cluster.produce("t", &lines(1..=1_000));
+    machines.power_off();
+    for disk in &machines.disks {
+        disk.fill();
+    }
+    machines.cluster.start(&[1, 2, 3]);
+    until("the acknowledged records are visible", TEST_TIMEOUT, || {
+        (machines.cluster.consume("t") == lines(1..=1_000)).then_some(())
+    });
+    machines.cluster.klog("topic delete t -y").assert_success();
+}
+
 fn run_again_in_namespace() {
     if !can_mount_loop_devices() {
         return skip("root, loop devices and mkfs.ext4");
@@ -112,6 +134,13 @@ impl Machines {
 
     /// Cuts the power of all nodes at once, and starts them again.
     fn cut_power(&mut self) {
+        self.power_off();
+        let nodes = self.cluster.peers.clone();
+        self.cluster.start(&nodes);
+        self.cluster.await_in_sync("t", nodes.len());
+    }
+
+    fn power_off(&mut self) {
         let nodes = self.cluster.peers.clone();
         // The death of a process writes nothing, so it can come first.
         self.cluster.end(&nodes, Signal::SIGKILL);
@@ -122,8 +151,6 @@ impl Machines {
             run(Command::new("umount").arg(&disk.path));
             disk.mount();
         }
-        self.cluster.start(&nodes);
-        self.cluster.await_in_sync("t", nodes.len());
     }
 }
 
@@ -148,6 +175,13 @@ impl Disk {
     fn mount(&self) {
         let options = "loop,noinit_itable,commit=300";
         run(Command::new("mount").args(["-o", options]).arg(&self.image).arg(&self.path));
+    }
+
+    /// Takes all free space without writing it.
+    fn fill(&self) {
+        let filler = File::create(self.path.join("filler")).unwrap();
+        let error = fallocate(&filler, FallocateFlags::empty(), 0, DISK_BYTES.cast_signed());
+        assert_eq!(error, Err(Errno::ENOSPC));
     }
 
     fn cut_power(&self) {

@@ -507,12 +507,12 @@ impl Log {
         Ok(self.appender.as_mut().expect("opened above"))
     }
 
-    /// Returns the appender. If the active segment will be full soon, first allocates all of its
-    /// disk space.
+    /// Returns the appender. If the active segment will be full soon, first allocates space for it
+    /// in large steps.
     fn open_appender_and_preallocate(&mut self, now: WallMs) -> io::Result<&mut Appender> {
-        if self.fills_fast(now) {
+        if let Some(bytes_len) = self.preallocation_bytes(now) {
             let full = self.full_len();
-            self.open_appender()?.reserve_whole(full);
+            self.open_appender()?.preallocate(bytes_len, full);
         }
         self.open_appender()
     }

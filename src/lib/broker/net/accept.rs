@@ -23,14 +23,11 @@ use crate::config::BrokerConfig;
 use crate::host::net::{StoppedListener, TcpListener, TcpStream};
 use crate::host::{self, HashMap};
 use crate::os::socket::Keepalive;
-use crate::os::{self, Acceptor};
+use crate::os::{self, Acceptor, ClientSocket};
 use crate::types::{backoff, host_identity};
 
 /// The longest wait before a limit is checked again.
 const LIMIT_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The fraction of the process's file descriptors that clients may use. The rest is reserved, so
-/// that a log can always open a new segment.
-const DESCRIPTORS_FOR_CLIENTS: (u64, u64) = (3, 4);
 const KEEPALIVE: Keepalive =
     Keepalive { is_enabled: true, idle_s: 60, interval_s: Some(10), probes_count: Some(6) };
 
@@ -54,6 +51,7 @@ struct Entry {
     connections: Arc<Connections>,
     /// Counts the socket in the descriptor budget, which makes logs close files if necessary.
     _counted: os::BudgetGuard,
+    _socket: ClientSocket,
 }
 
 impl Connections {
@@ -115,7 +113,12 @@ impl Connections {
         open.last_id += 1;
         let id = open.last_id;
         open.sockets.insert(id, (host, Arc::clone(session)));
-        Some(Entry { id, connections: Arc::clone(self), _counted: os::DESCRIPTORS.hold() })
+        Some(Entry {
+            id,
+            connections: Arc::clone(self),
+            _counted: os::DESCRIPTORS.hold(),
+            _socket: ClientSocket::hold(),
+        })
     }
 }
 
@@ -151,7 +154,7 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
         }
     }
 
-    let descriptor_limit = client_descriptors_max();
+    let descriptor_limit = ClientSocket::count_max();
     loop {
         wait_until_below_limit(&node, &connections, descriptor_limit).await;
         let next = host::select! {
@@ -192,18 +195,12 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
     }
 }
 
-/// Returns how many of the process's file descriptors client connections may use.
-fn client_descriptors_max() -> usize {
-    let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
-    let (numerator, denominator) = DESCRIPTORS_FOR_CLIENTS;
-    usize::try_from(descriptors / denominator * numerator).unwrap_or(usize::MAX)
-}
-
-/// Waits until `max.connections` and `descriptor_limit` allow another connection.
+/// Waits until `max.connections` and `descriptor_limit` allow another connection. The second also
+/// counts the connections of the schema registry.
 async fn wait_until_below_limit(node: &Node, connections: &Connections, descriptor_limit: usize) {
     loop {
         let limit = node.settings().connections_max.min(descriptor_limit);
-        if connections.count() < limit {
+        if connections.count() < limit && ClientSocket::count() < descriptor_limit {
             return;
         }
         node.partitions.notices().log_once(&Notice::ConnectionLimit(limit));

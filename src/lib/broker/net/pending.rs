@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use tokio::sync::oneshot;
 
 use crate::host;
+use crate::os::ClientSocket;
 use crate::types::host_identity;
 use crate::types::limits::PENDING_CONNECTIONS_MAX;
 
@@ -17,11 +18,16 @@ pub struct PendingConnections(VecDeque<(IpAddr, oneshot::Sender<()>)>);
 pub struct PendingConnection(oneshot::Receiver<()>);
 
 impl PendingConnections {
+    /// Returns the limit of one listener, which is at most a sixteenth of the descriptors.
+    pub fn count_max() -> usize {
+        (ClientSocket::count_max() / 12).clamp(1, PENDING_CONNECTIONS_MAX)
+    }
+
     /// Registers a connection. At the limit, evicts the oldest one from the IP address that has the
     /// most, so that idle sockets cannot lock out other clients.
     pub fn enter(&mut self, from: IpAddr) -> PendingConnection {
         self.0.retain(|(_, sender)| !sender.is_closed());
-        if self.0.len() >= PENDING_CONNECTIONS_MAX {
+        if self.0.len() >= PendingConnections::count_max() {
             let count_of = |address| self.0.iter().filter(|(other, _)| *other == address).count();
             let oldest =
                 self.0.iter().enumerate().rev().max_by_key(|(_, (address, _))| count_of(*address));
@@ -55,7 +61,7 @@ mod tests {
         let mut all = vec![enter(1)];
         // A connection that is no longer pending does not count.
         drop(enter(2));
-        all.extend((0..=PENDING_CONNECTIONS_MAX).map(|_| enter(2)));
+        all.extend((0..=PendingConnections::count_max()).map(|_| enter(2)));
         let is_evicted = |connection: &mut PendingConnection| {
             connection.0.try_recv() == Err(oneshot::error::TryRecvError::Closed)
         };

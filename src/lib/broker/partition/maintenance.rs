@@ -32,6 +32,11 @@ pub enum DeleteRecordsError {
 }
 
 impl<O: Observer> Driver<O> {
+    /// See [`Log::free_preallocated`].
+    pub(crate) fn free_preallocated(&mut self) -> bool {
+        self.log.as_mut().is_some_and(Log::free_preallocated)
+    }
+
     /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns
     /// it.
     pub fn delete_records(&mut self, before: Option<Offset>) -> Result<Offset, DeleteRecordsError> {

@@ -35,6 +35,7 @@ use crate::broker::replica::{
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::notices::LogOperation;
+use crate::os::is_disk_full;
 use crate::protocol::records::{BatchHeader, ProducerStamp};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 
@@ -170,7 +171,15 @@ impl Partition {
         tick: Tick,
         now: WallMs,
     ) -> Result<Written, WriteError> {
-        let (written, jobs) = self.lock_for_append().append(batch, params, tick, now)?;
+        let mut appended = self.lock_for_append().append(batch, params, tick, now);
+        if let Err(WriteError::Append(AppendError::Io(error))) = &appended
+            && is_disk_full(error)
+        {
+            let activity = Arc::clone(&self.lock().observer.membership.activity);
+            activity.free_preallocated();
+            appended = self.lock_for_append().append(batch, params, tick, now);
+        }
+        let (written, jobs) = appended?;
         self.spawn(jobs);
         Ok(written)
     }

@@ -4,6 +4,7 @@
 mod checkpoints;
 mod journal;
 mod maintenance;
+mod reserve;
 mod start_markers;
 mod startup;
 mod table;
@@ -338,6 +339,7 @@ impl Partitions {
         removed: &Deletions,
     ) -> Result<IncompleteLogs, PartitionsError> {
         self.shared.dir.check_maps()?;
+        let loan = self.shared.dir.reserve().lend();
         self.shared.dir.mark_opening();
         self.shared.dir.drop_outdated_manifests()?;
         Journal::recover(&self.shared.dir)?;
@@ -382,6 +384,8 @@ impl Partitions {
         } else {
             self.shared.dir.begin()?;
         }
+        drop(loan);
+        self.resize_reserve();
         Ok(IncompleteLogs { short })
     }
 
@@ -813,6 +817,7 @@ impl Partitions {
         // A concurrent checkpoint would find no offsets for logs that are already closed, and would
         // overwrite the final one.
         self.shared.checkpoints.close();
+        let _loan = self.shared.dir.reserve().lend();
         let table = self.table();
         let mut offsets = Vec::new();
         let mut closed = Ok(());

@@ -296,7 +296,8 @@ impl Cluster {
         if self.has_faults(id) {
             start::unless_dead(&started, self.send_faults_after_start(&[id])).await?;
         }
-        start::wait_until_ready(&self.home, &started, &[]).await?;
+        let readiness = start::wait_until_ready(&self.home, &started, &[]).await?;
+        start::reject_full_disk(readiness)?;
         undo.disarm();
         self.sync_voters().await
     }

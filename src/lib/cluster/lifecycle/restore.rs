@@ -206,7 +206,9 @@ impl Cluster {
 
         // This guard is never disarmed, so it kills the loader's processes in any case.
         let mut processes = StartGuard::new(&loader.home, PreviousState::NoState);
-        loader.start_and_verify(&self.state.ids(), program, topics, &mut processes).await?;
+        let ids = self.state.ids();
+        let readiness = loader.start_and_verify(&ids, program, topics, &mut processes).await?;
+        super::start::reject_full_disk(readiness)?;
         loader.reconcile_services(None, program, &mut processes).await?;
         Provisioner { cluster: &loader, environment, program }.run().await?;
         Ok(staged)

@@ -382,7 +382,7 @@ impl Cluster {
         }
         let args = self.service_arguments(service, address);
 
-        self.home.remove_file(&out)?;
+        self.home.create_output(&out)?;
         let process = spawn::spawn_service(
             program,
             &self.home,

@@ -18,7 +18,9 @@ use crate::cluster::store::state::DesiredState;
 use crate::cluster::system::ports::{self, BoundPort, HOST, PortError};
 use crate::cluster::system::process::{self, Process};
 use crate::cluster::system::spawn::{self, SpawnParams};
-use crate::cluster::{ClusterError, ClusterState, NodeState, PublishedListener, State, Topic};
+use crate::cluster::{
+    ClusterError, ClusterState, NodeState, PublishedListener, Readiness, State, Topic,
+};
 use crate::types::files::META;
 use crate::types::{BrokerId, OrderBy as _};
 
@@ -238,27 +240,43 @@ pub async fn unless_dead<T>(
 }
 
 /// Waits until the started nodes acknowledge records and `topics` exist. Fails early if a node
-/// dies.
+/// dies. On a full disk, it waits only until they accept clients.
 pub async fn wait_until_ready(
     home: &Home,
     started: &[StartedNode],
     topics: &[Topic],
-) -> Result<(), ClusterError> {
-    wait_until_ready_within(READY_TIMEOUT, home, started).await?;
-    let Some(first) = started.first() else { return Ok(()) };
+) -> Result<Readiness, ClusterError> {
+    let readiness = wait_until_ready_within(READY_TIMEOUT, home, started).await?;
+    let Some(first) = started.first() else { return Ok(readiness) };
+    if readiness == Readiness::DiskFull {
+        return Ok(readiness);
+    }
     let secret = home.secret()?;
     let created = probe::ensure_topics(&first.address, &secret, topics, READY_TIMEOUT);
     unless_dead(started, async {
         created.await.map_err(|reason| ClusterError::NoTopics { reason })
     })
-    .await
+    .await?;
+    Ok(readiness)
+}
+
+/// Fails on a full disk. Use it for nodes that are new, and so have nothing to delete.
+pub fn reject_full_disk(readiness: Readiness) -> Result<(), ClusterError> {
+    if readiness != Readiness::DiskFull {
+        return Ok(());
+    }
+    let source = std::io::Error::new(
+        std::io::ErrorKind::StorageFull,
+        "the disk is full; free some space and try again",
+    );
+    Err(ClusterError::Io { path: "cannot start new nodes".into(), source })
 }
 
 async fn wait_until_ready_within(
     time_limit: Duration,
     home: &Home,
     started: &[StartedNode],
-) -> Result<(), ClusterError> {
+) -> Result<Readiness, ClusterError> {
     let secret = home.secret()?;
     let addresses: Vec<NodeAddress> =
         started.iter().map(|started| started.address.clone()).collect();
@@ -267,7 +285,10 @@ async fn wait_until_ready_within(
         let probing = async {
             Ok(probe::wait_until_ready(&addresses, &secret, Instant::now() + time_limit).await)
         };
-        let Err(failure) = unless_dead(started, probing).await? else { return Ok(()) };
+        let failure = match unless_dead(started, probing).await? {
+            Ok(readiness) => return Ok(readiness),
+            Err(failure) => failure,
+        };
         // Keep waiting during log recovery. Killing the node would restart its recovery at each
         // start, so it might never finish.
         if started.iter().any(|started| is_opening_logs(&started.data, &started.process)) {

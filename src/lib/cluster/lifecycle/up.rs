@@ -150,24 +150,14 @@ impl Plan {
         });
         let outcome = Box::pin(self.start_missing(&mut cluster, was_recovered, &mut undo)).await?;
 
-        Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
-        let provisioner = Provisioner { cluster: &cluster, environment, program: &self.program };
-        if self.replaces_configs {
-            Box::pin(provisioner.replace_previous()).await?;
-        } else {
-            Box::pin(provisioner.run()).await?;
+        let services =
+            Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo));
+        let services = services.await;
+        // On a full disk, only the nodes matter. A failure here would stop them again.
+        if !matches!(outcome, StartOutcome::Started { readiness: Readiness::DiskFull, .. }) {
+            services?;
+            Box::pin(self.provision(&cluster, environment, before.as_ref(), &mut undo)).await?;
         }
-        Box::pin(cluster.declare_request_faults(environment)).await?;
-        if self.replaces_configs || !environment.traffic.is_empty() {
-            Box::pin(cluster.replace_traffic(environment, &self.program, &mut undo)).await?;
-        } else {
-            // A producer reads the credentials and the registry's URL only at its start.
-            if before.is_some_and(|before| before.options != cluster.state.options) {
-                self.home.stop_traffic();
-            }
-            Box::pin(cluster.resume_traffic(&self.program)).await?;
-        }
-        self.home.save_definition(self, environment)?;
         undo.disarm();
 
         if let Some(dir) = cluster.state.data_root() {
@@ -177,6 +167,33 @@ impl Plan {
             cluster.sync_voters().await?;
         }
         Ok(Up { cluster, outcome, outdated })
+    }
+
+    /// Gives a running cluster the users, schemas, records, faults and traffic of `environment`.
+    async fn provision(
+        &self,
+        cluster: &Cluster,
+        environment: &Environment,
+        before: Option<&ClusterState>,
+        undo: &mut StartGuard,
+    ) -> Result<(), ClusterError> {
+        let provisioner = Provisioner { cluster, environment, program: &self.program };
+        if self.replaces_configs {
+            Box::pin(provisioner.replace_previous()).await?;
+        } else {
+            Box::pin(provisioner.run()).await?;
+        }
+        Box::pin(cluster.declare_request_faults(environment)).await?;
+        if self.replaces_configs || !environment.traffic.is_empty() {
+            Box::pin(cluster.replace_traffic(environment, &self.program, undo)).await?;
+        } else {
+            // A producer reads the credentials and the registry's URL only at its start.
+            if before.is_some_and(|before| before.options != cluster.state.options) {
+                self.home.stop_traffic();
+            }
+            Box::pin(cluster.resume_traffic(&self.program)).await?;
+        }
+        self.home.save_definition(self, environment)
     }
 
     /// Creates the cluster's directory if necessary, and locks it.
@@ -213,6 +230,9 @@ impl Plan {
         }
         let readiness =
             cluster.start_and_verify(&missing, &self.program, &self.topics, undo).await?;
+        if self.owner.is_some() {
+            start::reject_full_disk(readiness)?;
+        }
         Ok(StartOutcome::Started { ids: missing, readiness })
     }
 

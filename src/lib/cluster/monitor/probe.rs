@@ -4,7 +4,8 @@
 //! An open port proves nothing, because it is bound before the node starts. A node is ready once it
 //! acknowledges a test record that all started nodes have replicated. The probe creates a temporary
 //! topic for that record and deletes it afterwards. A cordoned node takes no new replica, so it is
-//! ready once it has joined and accepts clients.
+//! ready once it has joined and accepts clients. If a disk is full, that suffices for all nodes,
+//! because they must run for a topic to be deleted.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::broker::peer::{
 use crate::client::{
     ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_concurrently,
 };
-use crate::cluster::{ClusterState, Home, NodeState, Topic};
+use crate::cluster::{ClusterState, Home, NodeState, Readiness, Topic};
 use crate::protocol::api::Request;
 use crate::protocol::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use crate::protocol::api::k03_metadata::{
@@ -37,6 +38,7 @@ use crate::protocol::api::k51_alter_user_scram_credentials::{
 use crate::protocol::codec::Records;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::{BatchBuilder, BatchOptions};
+use crate::types::limits::DISK_FREE_BYTES_MIN;
 use crate::types::{BrokerId, Uuid};
 
 /// The configs of the probe topic. The cluster's defaults might reject a record without a key or a
@@ -247,19 +249,21 @@ pub async fn wait_until_ready(
     nodes: &[NodeAddress],
     secret: &str,
     deadline: Instant,
-) -> Result<(), ProbeFailure> {
-    let Some(first) = nodes.first() else { return Ok(()) };
+) -> Result<Readiness, ProbeFailure> {
+    let Some(first) = nodes.first() else { return Ok(Readiness::TakesRecords) };
     retry_on_each(nodes, deadline, |node, _| async move {
         connect_as_client(&node, secret).await.map(drop)
     })
     .await?;
     retry_until(None, deadline, || check_registered(first, nodes, secret)).await?;
     let leaders = retry_until(None, deadline, || create_probe_topic(first, nodes, secret)).await?;
+    let Some(leaders) = leaders else { return Ok(Readiness::DiskFull) };
     retry_on_each(&leaders, deadline, |node, partition| async move {
         produce(&node, secret, partition).await
     })
     .await?;
-    retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await
+    retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await?;
+    Ok(Readiness::TakesRecords)
 }
 
 /// Creates the missing topics through a running node. Each has `time_limit` for retries, and a
@@ -350,29 +354,36 @@ async fn fetch_brokers(node: &NodeAddress, secret: &str) -> Result<MetadataRespo
     call_internal(node, secret, METADATA_VERSION, &request).await
 }
 
-/// Returns the nodes that do not report a cordon. One that is too old for the request has none.
-async fn uncordoned(nodes: &[NodeAddress], secret: &str) -> Vec<NodeAddress> {
+/// Returns the nodes that do not report a cordon, or `None` if one reports a full disk. A node that
+/// is too old for the request has neither.
+async fn uncordoned(nodes: &[NodeAddress], secret: &str) -> Option<Vec<NodeAddress>> {
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
     let mut found = Vec::new();
     for node in nodes {
         let response = call_internal(node, secret, LOG_DIRS_VERSION, &request).await;
-        if !response.is_ok_and(|response| response.results.iter().any(|dir| dir.is_cordoned)) {
+        let dirs = response.map(|response| response.results).unwrap_or_default();
+        let too_little = 0..DISK_FREE_BYTES_MIN.cast_signed();
+        if dirs.iter().any(|dir| dir.total_bytes > 0 && too_little.contains(&dir.usable_bytes)) {
+            return None;
+        }
+        if !dirs.iter().any(|dir| dir.is_cordoned) {
             found.push(node.clone());
         }
     }
-    found
+    Some(found)
 }
 
 /// Creates the probe topic on the nodes that are not cordoned, and returns them. Node `i` of those
 /// leads partition `i`. All of them are replicas, and `min.insync.replicas` requires them all.
+/// Returns `None` if a disk is full.
 async fn create_probe_topic(
     any: &NodeAddress,
     nodes: &[NodeAddress],
     secret: &str,
-) -> Result<Vec<NodeAddress>, String> {
-    let nodes = uncordoned(nodes, secret).await;
+) -> Result<Option<Vec<NodeAddress>>, String> {
+    let Some(nodes) = uncordoned(nodes, secret).await else { return Ok(None) };
     if nodes.is_empty() {
-        return Ok(nodes);
+        return Ok(Some(nodes));
     }
 
     let ids: Vec<i32> = nodes.iter().map(|node| node.id.get()).collect();
@@ -412,7 +423,7 @@ async fn create_probe_topic(
             delete_probe_topic(any, secret).await?;
             Err("the probe topic from an earlier start still existed".to_owned())
         }
-        result => with_context("CreateTopics", result).map(|()| nodes),
+        result => with_context("CreateTopics", result).map(|()| Some(nodes)),
     }
 }
 

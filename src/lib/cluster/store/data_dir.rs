@@ -95,7 +95,7 @@ fn copy(from: &Path, to: &Path) -> Result<(), ClusterError> {
         let name = entry.map_err(io_error_at(from))?.file_name().to_string_lossy().into_owned();
         // A deleted partition is copied too, because its name explains a checkpoint entry that has
         // no directory.
-        if (files::OF_NODE.contains(&name.as_str()) && name != OPENING)
+        if (files::OF_NODE.contains(&name.as_str()) && name != OPENING && name != files::RESERVE)
             || (from.join(&name).is_dir() && is_partition(&name, &from.join(&name)))
         {
             copy_tree(&from.join(&name), &to.join(&name))?;

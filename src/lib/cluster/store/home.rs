@@ -10,6 +10,7 @@
 //! | `data` | The parent of the data directories if they are elsewhere, for recovery when the state file is lost |
 //! | `secret` | The secret with which nodes authenticate each other (mode 0600) |
 //! | `lock` | The lock file that serializes commands |
+//! | `reserve` | Disk space for the other files, so that the cluster starts on a full disk |
 //! | `definition.json` | The cluster file and topics that a reset applies again |
 //! | `schema-ids` | The schema that each id was given to, which a reset does not forget |
 //! | `snapshots` | One directory for each snapshot |
@@ -33,7 +34,10 @@ use crate::client::with_port;
 use crate::cluster::security::credentials;
 use crate::cluster::system::{process, spawn};
 use crate::cluster::{ClusterError, ClusterState, NodeState, Options, Service};
-use crate::os::{check_not_planted, make_private, replace_file};
+use crate::os::{
+    LogFile, PAGE_BYTES, Reserve, check_not_planted, even_if_full, is_disk_full, make_private,
+    replace_file,
+};
 use crate::types::{HostPort, OrderBy as _};
 
 /// The environment variable that selects a cluster by name or by the path of its directory.
@@ -46,6 +50,8 @@ const STATE: &str = "cluster.json";
 const DATA: &str = "data";
 const SECRET: &str = "secret";
 const LOCK: &str = "lock";
+const RESERVE: &str = "reserve";
+const RESERVE_BYTES: u64 = 128 << 10;
 const OPTIONS: &str = "options.json";
 pub const GRANTS: &str = "grants";
 pub const SEEDING: &str = "seeding";
@@ -398,20 +404,41 @@ impl Home {
         text: &str,
     ) -> Result<(), ClusterError> {
         let path = self.dir.join(name);
-        let temporary = self.dir.join(format!("{name}.tmp"));
         if fs::read(&path).is_ok_and(|old| old == text.as_bytes()) {
             return Ok(());
         }
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&temporary)
-            .map_err(io_error_at(&path))?;
-        file.write_all(text.as_bytes()).map_err(io_error_at(&path))?;
-        file.sync_data().map_err(io_error_at(&path))?;
-        fs::rename(&temporary, &path).map_err(io_error_at(&path))
+        self.put(replace_private, &path, text.as_bytes())
+    }
+
+    /// Replaces a file with `replace`, using the reserve on a full disk. If there is none, as in a
+    /// cluster of an earlier release, the file is overwritten in place.
+    fn put(
+        &self,
+        replace: fn(&Path, &[u8]) -> io::Result<()>,
+        path: &Path,
+        content: &[u8],
+    ) -> Result<(), ClusterError> {
+        match self.reserve().cover(content.len(), || replace(path, content)) {
+            Err(error) if is_disk_full(&error) => even_if_full(replace, path, content),
+            replaced => replaced,
+        }
+        .map_err(io_error_at(path))
+    }
+
+    /// Creates an empty file, with the space for one line that a process must be able to print.
+    pub(in crate::cluster) fn create_output(&self, name: &str) -> Result<(), ClusterError> {
+        let path = self.dir.join(name);
+        self.remove_file(name)?;
+        let created = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
+        created.map_err(io_error_at(&path))?;
+        let file = LogFile::open_existing(&path).map_err(io_error_at(&path))?;
+        // The file system may lack the call, and the space is missed only on a full disk.
+        let _ = self.reserve().cover(PAGE_BYTES, || file.allocate_past_end(0..PAGE_BYTES as u64));
+        Ok(())
+    }
+
+    fn reserve(&self) -> Reserve {
+        Reserve::at(self.dir.join(RESERVE))
     }
 
     /// Reads the state file without adjusting it to a copied or moved directory.
@@ -450,7 +477,9 @@ impl Home {
         let path = self.dir.join(STATE);
         let text =
             serde_json::to_vec_pretty(state).map_err(|error| io_error_at(&path)(error.into()))?;
-        replace_file(&path, &text).map_err(io_error_at(&path))
+        self.put(replace_file, &path, &text)?;
+        self.reserve().resize(RESERVE_BYTES);
+        Ok(())
     }
 
     /// Removes the state file and nothing else.
@@ -478,7 +507,7 @@ impl Home {
         if self.data().is_some_and(|recorded| recorded == dir) {
             return Ok(());
         }
-        replace_file(&path, dir.as_os_str().as_bytes()).map_err(io_error_at(&path))
+        self.put(replace_file, &path, dir.as_os_str().as_bytes())
     }
 
     /// Returns the recorded parent of the data directories, or `None` if they are in the cluster's
@@ -569,6 +598,16 @@ impl Home {
     }
 }
 
+/// Atomically replaces a file with one that only the owner can read.
+fn replace_private(path: &Path, content: &[u8]) -> io::Result<()> {
+    let temporary = path.with_added_extension("tmp");
+    let mut file =
+        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+    file.write_all(content)?;
+    file.sync_data()?;
+    fs::rename(&temporary, path)
+}
+
 /// Whether a cluster or a snapshot may have this name, which is also the name of its directory.
 pub(super) fn is_valid_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -600,7 +639,7 @@ fn is_cluster_file(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
     let producer = name.strip_prefix("traffic-").and_then(|name| name.split_once('.'));
-    [STATE, DATA, SECRET, LOCK, OPTIONS, GRANTS, SEEDING, DEFINITION, SCHEMA_IDS, TRAFFIC]
+    [STATE, DATA, SECRET, LOCK, RESERVE, OPTIONS, GRANTS, SEEDING, DEFINITION, SCHEMA_IDS, TRAFFIC]
         .contains(&name)
         || producer.is_some_and(|(index, extension)| {
             index.parse::<usize>().is_ok() && ["out", "log"].contains(&extension)

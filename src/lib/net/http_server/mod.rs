@@ -87,7 +87,7 @@ async fn serve_within(
     stop: impl Future<Output = ()>,
 ) {
     let close = watch::Sender::new(());
-    let mut connections = AcceptLoop::new(limits.connections_max);
+    let mut connections = AcceptLoop::for_clients(limits.connections_max);
     let serve = |stream, _| {
         serve_connection(limits, stream, tls.clone(), router.clone(), close.subscribe()).boxed()
     };

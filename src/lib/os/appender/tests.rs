@@ -220,14 +220,9 @@ fn fully_allocated_file_frees_its_unused_space() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender_upto(&dir, 40_000_000);
     appender.append(&[&[7; 1000]]).expect("appends");
-    let much = crate::os::disk_space(dir.path()).expect("a disk").bytes_usable / 4;
-    assert!(!appender.file().allocate_whole(1000, FullLen { bytes_min: much, bytes_max: much }));
-    assert_eq!(
-        appender.file().bytes_len().expect("a length"),
-        1000,
-        "too large a share of the disk"
-    );
-    appender.reserve_whole(FullLen { bytes_min: 39_000_000, bytes_max: 40_000_000 });
+    let full = FullLen { bytes_min: 39_000_000, bytes_max: 40_000_000 };
+    assert_eq!(appender.file().preallocate(1000, 5000, full), 6000);
+    appender.preallocate(u64::MAX / 2, full);
     assert_eq!(appender.file().bytes_len().expect("a length"), 39_000_000);
     for _ in 0..100 {
         appender.append(&[&[7; 100_000]]).expect("appends");

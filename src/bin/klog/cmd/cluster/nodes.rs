@@ -293,6 +293,10 @@ pub fn warn_if_not_ready(readiness: Readiness, out: Output) {
             "some nodes cannot reach each other: replicas stay out of sync until you run 'klog \
              cluster heal'",
         ),
+        Readiness::DiskFull => out.warn(
+            "the disk is full: records can be read, but not written; delete or trim a topic, then \
+             run 'klog cluster up' again for anything that it has skipped",
+        ),
         Readiness::NotAwaited => {
             out.warn(
                 "too few nodes are running or reachable: the started nodes accept no records \

@@ -284,7 +284,8 @@ async fn check_started(outcome: &StartOutcome, state: &ClusterState, plan: &Plan
     if all_run && matches!(outcome, StartOutcome::Already { .. }) {
         warn_unresponsive(state, out).await;
     }
-    if all_run && !plan.topics.is_empty() {
+    let is_full = matches!(outcome, StartOutcome::Started { readiness: Readiness::DiskFull, .. });
+    if all_run && !is_full && !plan.topics.is_empty() {
         compare_topics(state, &plan.topics, out).await;
     }
 }
@@ -532,7 +533,7 @@ fn describe_outcome(up: &Up, elapsed: Duration, out: Output) {
                 Readiness::TakesRecords => {
                     format!(", accepting records after {} ms", elapsed.as_millis())
                 }
-                Readiness::Hindered | Readiness::NotAwaited => String::new(),
+                Readiness::Hindered | Readiness::NotAwaited | Readiness::DiskFull => String::new(),
             };
             out.info(format!("cluster '{name}': {} started{acknowledged}", format_nodes(ids)));
             nodes::warn_if_not_ready(*readiness, out);

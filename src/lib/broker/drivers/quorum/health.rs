@@ -19,6 +19,9 @@ use crate::types::{BrokerId, TopicPartition};
 use super::QuorumHandle;
 use super::controller_request::Intent;
 
+/// How long a node that starts on a full disk waits for its partitions' replicas before it leaves.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Tracks the health of the disk and of the metadata applier between heartbeats.
 pub struct HealthCheck {
     metadata: Metadata,
@@ -32,6 +35,8 @@ pub struct HealthCheck {
     /// Tracks the applied index and the applier's step while this node is behind the controller.
     applier: StallTimer<(u64, Option<u64>)>,
     was_stalled: bool,
+    /// Until when the node may still be starting. `None` once its partitions had all their replicas.
+    rejoins_until: Option<Instant>,
 }
 
 impl HealthCheck {
@@ -53,6 +58,7 @@ impl HealthCheck {
             sync: StallTimer::new(gap_max),
             applier: StallTimer::new(gap_max),
             was_stalled: false,
+            rejoins_until: Some(Instant::now() + REJOIN_TIMEOUT),
         }
     }
 
@@ -70,8 +76,10 @@ impl HealthCheck {
             self.sync.observe(self.flushes.oldest(), Instant::now()) >= self.stall_timeout();
         let is_faltering = hangs || self.has_io_errors(&image);
         let disk_state = self.disk.check(self.partitions.dir(), is_faltering);
+        let is_rejoining = self.is_rejoining(&image, disk_state);
         let is_unhealthy = match disk_state {
             DiskState::Good => false,
+            DiskState::Full if is_rejoining => false,
             // Heartbeats are synchronized after a controller change. Without randomness, two
             // nodes could leave and return together forever.
             DiskState::Faltering => {
@@ -93,6 +101,23 @@ impl HealthCheck {
         } else {
             Intent::Serve
         }
+    }
+
+    /// Returns whether the node has just started on a full disk, and its ISRs are still forming.
+    ///
+    /// After a crash, a high watermark reaches the last acknowledged records only once enough
+    /// replicas are in sync. If all disks are full and all nodes left at once, it never would.
+    fn is_rejoining(&mut self, image: &ClusterImage, disk_state: DiskState) -> bool {
+        let Some(until) = self.rejoins_until else { return false };
+        let me = self.metadata.node_id();
+        let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+        let is_rejoining = disk_state == DiskState::Full
+            && Instant::now() < until
+            && partitions.any(|it| it.replicas.contains(&me) && it.isr.len() < it.replicas.len());
+        if !is_rejoining {
+            self.rejoins_until = None;
+        }
+        is_rejoining
     }
 
     /// Returns whether this node has been behind the controller without progress for too long. Logs

@@ -224,8 +224,9 @@ impl Lifecycle {
         let path = self.partitions.dir().path().join(BROKER_EPOCH);
         // No sync is needed, because the epoch is not trusted after a power failure anyway.
         let epoch = incarnation.epoch.get().to_string().into_bytes();
-        even_if_full(write_file, &path, &epoch)
-            .map_err(|error| StartError::EpochFile { path, error })?;
+        let write = || even_if_full(write_file, &path, &epoch);
+        let written = self.partitions.dir().reserve().cover(epoch.len(), write);
+        written.map_err(|error| StartError::EpochFile { path, error })?;
         self.quorum.set_registration(incarnation);
         Ok(())
     }

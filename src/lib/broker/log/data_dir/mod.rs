@@ -18,8 +18,8 @@ use crate::broker::log::error::check_version;
 use crate::broker::log::integrity::manifest::{MANIFEST, StoredManifest};
 use crate::broker::log::{Removal, Shutdown, partition_of};
 use crate::os::{
-    LockFile, ReadMap, boot_id, even_if_full, make_private, mount_id, read_optional, replace_file,
-    sync_all, sync_dir, write_file,
+    LockFile, ReadMap, Reserve, boot_id, even_if_full, make_private, mount_id, read_optional,
+    replace_file, sync_all, sync_dir, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
 use crate::types::{BrokerId, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
@@ -178,6 +178,7 @@ pub struct DataDir {
     identity: (u64, u64),
     shutdown: Shutdown,
     folds_case: bool,
+    reserve: Reserve,
     /// Whether a write to the disk has failed.
     is_failing: AtomicBool,
     /// The locks on the directory itself and on `.lock`, which Apache Kafka checks.
@@ -202,6 +203,7 @@ impl DataDir {
             identity,
             shutdown,
             folds_case,
+            reserve: Reserve::at(path.join(files::RESERVE)),
             is_failing: AtomicBool::new(false),
             _locks: [own, lock],
         })
@@ -250,6 +252,11 @@ impl DataDir {
     /// Returns the directory's path.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Returns the space that is held back for a full disk.
+    pub(crate) fn reserve(&self) -> &Reserve {
+        &self.reserve
     }
 
     /// Returns how the last run ended.

@@ -241,7 +241,7 @@ impl Journal {
         };
         let active = files.active.insert(active);
 
-        active.allocate(active.end + bytes_len, reserved)?;
+        active.allocate(&self.dir, active.end + bytes_len, reserved)?;
         if frame.has_new_directory {
             sync_dir(&self.dir)?;
         }
@@ -269,7 +269,7 @@ impl Journal {
 
 impl JournalFile {
     /// Makes sure that the file has its blocks up to `reserved` bytes after `end`.
-    fn allocate(&mut self, end: u64, reserved: u64) -> io::Result<()> {
+    fn allocate(&mut self, dir: &Path, end: u64, reserved: u64) -> io::Result<()> {
         if end + reserved <= self.allocated {
             return Ok(());
         }
@@ -277,9 +277,28 @@ impl JournalFile {
         let from = self.allocated.max(end);
         let to = end + RESERVED_BYTES + end.clamp(RESERVED_BYTES, GROWTH_BYTES_MAX);
         let zeros = vec![0; usize::try_from(to - from).map_err(io::Error::other)?];
+        // A truncation adds no records, and must not fail for lack of this space.
+        if reserved > 0 {
+            self.allocate_for_recovery(dir, to)?;
+        }
         self.file.write_at(from, &zeros)?;
         self.allocated = to;
         Ok(())
+    }
+
+    /// Allocates a file of `bytes_len` bytes, and as much again past its end. Recovery frees that
+    /// for a copy of the records, so it works on a full disk.
+    fn allocate_for_recovery(&self, dir: &Path, bytes_len: u64) -> io::Result<()> {
+        // A failed allocation can keep the last free blocks, so do not try one that must fail.
+        let needed = 2 * (bytes_len - self.allocated);
+        if disk_space(dir).is_ok_and(|space| space.bytes_total > 0 && space.bytes_usable < needed) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        match self.file.allocate_past_end(self.allocated..2 * bytes_len) {
+            Err(error) if is_disk_full(&error) => Err(error),
+            // The file system may lack the call.
+            Ok(()) | Err(_) => Ok(()),
+        }
     }
 
     fn write_and_sync(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {

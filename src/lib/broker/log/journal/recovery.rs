@@ -18,7 +18,7 @@ use crate::broker::log::error::io_at;
 use crate::broker::log::file_op::FileOp;
 use crate::broker::log::recovery::open::write_partition_metadata;
 use crate::broker::log::{AppendError, DataDir, DataDirError, Log, LogError, Shutdown};
-use crate::os::is_disk_full;
+use crate::os::{LogFile, is_disk_full};
 use crate::protocol::records::split_batches;
 use crate::types::files::{JOURNALED, JOURNALS};
 use crate::types::{LeaderEpoch, Offset, OrderBy as _, TopicId, TopicPartition, WallMs};
@@ -82,6 +82,12 @@ fn oldest_first(dir: &Path) -> io::Result<Vec<&'static str>> {
 fn hand_out(data: &DataDir, names: &[&str]) -> Result<(), DataDirError> {
     let files = read_files(data.path(), names).map_err(dir_io_at(data.path()))?;
     let tails = tails_of(&files).map_err(dir_io_at(data.path()))?;
+    // This frees the space past the end of each file. If it fails, the disk may have enough anyway.
+    for (name, content) in names.iter().zip(&files) {
+        if let Ok(file) = LogFile::open_existing(&data.path().join(name)) {
+            let _ = file.set_bytes_len(content.len() as u64);
+        }
+    }
 
     let mut written = Vec::new();
     for (tp, tail) in tails {
@@ -119,8 +125,8 @@ fn hand_out(data: &DataDir, names: &[&str]) -> Result<(), DataDirError> {
     Ok(())
 }
 
-/// Adds the fix to the error of a full disk. Records are copied twice: to their partition's
-/// directory, and then into its log.
+/// Adds the fix to the error of a full disk. The file system may have been unable to hold space for
+/// the recovery.
 fn with_needed_space(error: io::Error, files: &[Vec<u8>]) -> io::Error {
     if !is_disk_full(&error) {
         return error;
@@ -194,7 +200,10 @@ impl Log {
 
         let any_epoch = LeaderEpoch::new(i32::MAX).expect("not negative");
         self.integrity.is_manifest_stale = true;
-        match self.append_as_follower(&batches[present_len..], any_epoch, now) {
+        let appended = self.append_as_follower(&batches[present_len..], any_epoch, now);
+        // Other logs may need the space for their own batches.
+        self.free_preallocated();
+        match appended {
             Err(AppendError::Io(source)) => Err(LogError::Io { path, source }),
             // Like a segment, the file is used up to its first invalid batch.
             Ok(()) | Err(_) => Ok(()),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::broker::log::error::io_at;
 use crate::broker::log::integrity::check::Flaw;
 use crate::broker::log::{Log, LogError, Removal, RepairStage};
-use crate::os::{DESCRIPTORS, WriteBack};
+use crate::os::{DESCRIPTORS, WriteBack, is_excessive};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// After this many appended bytes, housekeeping takes a producer snapshot to shorten the replay
@@ -54,8 +54,13 @@ impl Log {
                 self.set_poisoned(&"its last segment was deleted");
             }
         }
+        let has_buffered = self.has_buffered();
         if let Some(appender) = &mut self.appender {
             appender.check_length();
+            if !has_buffered && is_excessive(&self.dir, appender.tail_bytes()) {
+                // The next call tries again.
+                let _ = appender.truncate_tail();
+            }
         }
         self.suspect_if_truncated();
 

@@ -46,7 +46,7 @@ use crate::broker::log::segment::reader::BatchReader;
 use crate::broker::log::segment::spare::Spare;
 use crate::broker::log::segment::{FileKind, MaxTimestamp, Segment};
 use crate::broker::log::{Log, LogConfig, LogError, Shutdown};
-use crate::os::{LogFile, even_if_full, read_optional, write_file};
+use crate::os::{LogFile, even_if_full, is_disk_full, read_optional, write_file};
 use crate::protocol::records::{BatchHeader, BatchView, ControlType, RecordError, is_old_message};
 use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
@@ -663,7 +663,11 @@ impl Log {
             return Ok(());
         }
         if !last || torn_at.is_some() || from == ScanFrom::Start {
-            segment.write_indexes(&dir, true)?;
+            match segment.write_indexes(&dir, true) {
+                // The indexes of the active segment may lag behind it.
+                Err(error) if last && is_disk_full(&error) => (),
+                written => written?,
+            }
         }
         if !last {
             segment.seal(&dir)?;

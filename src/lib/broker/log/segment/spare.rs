@@ -1,7 +1,8 @@
-//! Preallocates the next segment of a log that fills a segment within seconds.
+//! Preallocates space for a log that fills a segment within seconds, in proportion to what it has
+//! just written.
 //!
-//! A background job allocates the space in a file called the spare, which the next roll renames.
-//! Appends then never wait for an allocation.
+//! A background job allocates the next segment in a file called the spare, which the next roll
+//! renames. In a sustained load, appends then never wait for an allocation.
 
 use std::fs;
 use std::io;
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::{FileKind, Segment};
 use crate::broker::log::Log;
 use crate::broker::log::maintenance::removal::rename_deleted;
-use crate::os::{FullLen, LogFile};
+use crate::os::{FullLen, LogFile, is_excessive};
 use crate::types::WallMs;
 use crate::types::files::SPARE;
 
@@ -42,6 +43,7 @@ pub(in crate::broker::log) enum Spare {
 #[derive(Debug)]
 pub struct SpareJob {
     file: LogFile,
+    bytes_len: u64,
     full: FullLen,
     is_ready: Arc<AtomicBool>,
 }
@@ -49,7 +51,7 @@ pub struct SpareJob {
 impl SpareJob {
     /// Allocates the space. If that fails, the file is still usable as an empty segment.
     pub fn run(self) {
-        self.file.allocate_whole(0, self.full);
+        self.file.preallocate(0, self.bytes_len, self.full);
     }
 }
 
@@ -65,25 +67,38 @@ impl Log {
     /// Call it after appends.
     pub fn spare_job(&mut self, now: WallMs) -> Option<SpareJob> {
         // Most bursts end long before a segment is full.
-        let is_sustained = || {
-            self.active().bytes_len >= u64::from(self.config.topic.segment_bytes) / 4
-                || self.filled_fast_before(now)
-        };
-        if !matches!(self.spare, Spare::Absent) || !self.fills_fast(now) || !is_sustained() {
+        let is_half_full =
+            self.active().bytes_len >= u64::from(self.config.topic.segment_bytes) / 2;
+        if !matches!(self.spare, Spare::Absent) || !is_half_full {
             return None;
         }
+        let bytes_len = self.preallocation_bytes(now)?;
         // If the file cannot be created, `Stale` keeps every append from retrying. It is created
         // here because the directory may belong to a recreated topic by the time the job runs.
         self.spare = Spare::Stale;
         let file = LogFile::open(&self.dir.join(SPARE)).ok()?;
         let is_ready = Arc::default();
         self.spare = Spare::Created { is_ready: Arc::clone(&is_ready) };
-        Some(SpareJob { file, full: self.full_len(), is_ready })
+        Some(SpareJob { file, bytes_len, full: self.full_len(), is_ready })
     }
 
-    /// Returns whether the active segment is filling fast, or the previous one just did.
-    pub(in crate::broker::log) fn fills_fast(&self, now: WallMs) -> bool {
-        self.is_fast(self.active(), now) || self.filled_fast_before(now)
+    /// Returns how much the active segment, and the spare, may each allocate ahead: half of what
+    /// the current burst has written. Returns `None` unless the active segment is filling fast, or
+    /// the previous one just did.
+    pub(in crate::broker::log) fn preallocation_bytes(&self, now: WallMs) -> Option<u64> {
+        let mut newest_first = self.segments.iter().rev();
+        let active = newest_first.next()?;
+        let mut written = grown_bytes(active);
+        let mut is_fast = self.is_fast(active, 1, now);
+        // Two closed segments allow a whole one.
+        for (segments_count, closed) in (1..=2).zip(newest_first) {
+            if !self.is_fast(closed, segments_count, now) {
+                break;
+            }
+            written += grown_bytes(closed);
+            is_fast = true;
+        }
+        is_fast.then_some(written / 2)
     }
 
     /// Returns the expected size range of a full segment, which is one that the next batch does not
@@ -111,7 +126,28 @@ impl Log {
 
     /// Returns whether there is a spare that will be used soon.
     pub(in crate::broker::log) fn spare_is_needed(&self, now: WallMs) -> bool {
-        matches!(self.spare, Spare::Created { .. }) && self.has_new_appends && self.fills_fast(now)
+        let spare_bytes = || fs::metadata(self.dir.join(SPARE)).map_or(0, |spare| spare.len());
+        matches!(self.spare, Spare::Created { .. })
+            && self.has_new_appends
+            && self.preallocation_bytes(now).is_some()
+            && !is_excessive(&self.dir, spare_bytes())
+    }
+
+    /// Frees all preallocated space at once, for a write that has found the disk full. Returns
+    /// whether there was any.
+    pub(crate) fn free_preallocated(&mut self) -> bool {
+        let mut has_freed = false;
+        if let Some(spare) = self.discard_spare() {
+            has_freed = fs::remove_file(spare).is_ok();
+        }
+        // Buffered batches rely on their space.
+        if !self.has_buffered()
+            && let Some(appender) = &mut self.appender
+            && appender.tail_bytes() > 0
+        {
+            has_freed |= appender.truncate_tail().is_ok();
+        }
+        has_freed
     }
 
     /// Renames the spare for deletion and returns its new path. If that fails, the next call tries
@@ -125,15 +161,18 @@ impl Log {
         renamed
     }
 
-    fn filled_fast_before(&self, now: WallMs) -> bool {
-        self.segments.iter().nth_back(1).is_some_and(|before| self.is_fast(before, now))
-    }
-
-    fn is_fast(&self, segment: &Segment, now: WallMs) -> bool {
-        let grown = segment.bytes_len.saturating_sub(segment.initial_bytes_len).cast_signed();
-        let age_ms = now.0.saturating_sub(segment.created_at.0);
+    /// Returns whether the log has filled segments fast since `segment` began. That was
+    /// `segments_count` segments ago.
+    fn is_fast(&self, segment: &Segment, segments_count: i64, now: WallMs) -> bool {
+        let grown = grown_bytes(segment).cast_signed();
+        let age_ms = now.0.saturating_sub(segment.created_at.0) / segments_count;
         grown >= FAST_BYTES_MIN
             && age_ms.saturating_mul(self.config.topic.segment_bytes.into())
                 <= FAST_SEGMENT_MS.saturating_mul(grown)
     }
+}
+
+/// Returns how much this run has appended to a segment.
+fn grown_bytes(segment: &Segment) -> u64 {
+    segment.bytes_len.saturating_sub(segment.initial_bytes_len)
 }

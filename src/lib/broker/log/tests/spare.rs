@@ -68,6 +68,19 @@ fn small_append_preallocates_the_rest_of_a_fast_segment() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
+fn burst_preallocates_half_of_what_it_has_written() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut log = open(dir.path(), &config(&[]), CLEAN);
+    append_megabytes(&mut log, 70);
+    append_small(&mut log, NOW);
+    assert_eq!(tail(&log) / 1_000_000, 35);
+    assert!(log.spare_job(NOW).is_none());
+    assert!(log.free_preallocated());
+    assert_eq!((tail(&log), log.free_preallocated()), (0, false));
+}
+
+#[test]
 fn recovered_bytes_do_not_count_towards_the_fill_rate() {
     let (dir, log) = fast();
     let mut log = reopen(&dir, log, DIED);
@@ -81,20 +94,21 @@ fn recovered_bytes_do_not_count_towards_the_fill_rate() {
 fn next_segment_is_preallocated_and_has_no_tail_when_full() {
     let (dir, mut log) = fast();
     assert!(log.spare_job(A_MINUTE_LATER).is_none());
-    log.spare_job(NOW).expect("a spare is due").run();
-    assert!(log.spare_job(NOW).is_none());
-    append_megabytes(&mut log, 10);
-    assert!(tail(&log) > 77_000_000 && !has_spare(&dir));
-    append_megabytes(&mut log, 78);
-    assert_eq!((log.segments_count(), tail(&log)), (2, 0));
-    log.spare_job(NOW).expect("a spare is due").run();
-    append_megabytes(&mut log, 1);
-    assert_eq!(log.segments_count(), 3);
+    // Each spare has half of what the burst has written, up to a whole segment.
+    for spare_megabytes in [34, 73, 77] {
+        log.spare_job(NOW).expect("a spare is due").run();
+        assert!(log.spare_job(NOW).is_none());
+        append_megabytes(&mut log, 10);
+        assert_eq!((tail(&log) / 1_000_000, has_spare(&dir)), (spare_megabytes, false));
+        append_megabytes(&mut log, 69);
+    }
+    append_megabytes(&mut log, 9);
+    assert_eq!((log.segments_count(), tail(&log)), (4, 0));
     for opened in [DIED, POWER] {
         log = reopen(&dir, log, opened);
         assert_eq!(
             read_all(&log, Offset::ZERO, 8 << 20).len(),
-            159,
+            316,
             "preallocated space holds no records"
         );
     }
@@ -151,11 +165,12 @@ fn spare_of_an_earlier_run_is_removed_and_never_a_segment() {
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn idle_log_frees_a_long_tail_in_steps() {
     let (_folder, mut log) = fast();
+    append_megabytes(&mut log, 79);
     log.spare_job(NOW).expect("a spare is due").run();
     append_megabytes(&mut log, 10);
     let tails = [(); 3].map(|()| {
         run_housekeeping(&mut log, NOW);
         tail(&log) / 1_000_000
     });
-    assert_eq!(tails, [77, 10, 0]);
+    assert_eq!(tails, [73, 6, 0]);
 }

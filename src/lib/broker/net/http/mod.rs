@@ -58,7 +58,9 @@ pub async fn serve(mut listener: Acceptor, node: Arc<Node>) {
         let supervised = supervisor.clone().connection(serving);
         tokio::time::timeout(CONNECTION_TIMEOUT, supervised).map(|_| ()).boxed()
     };
-    AcceptLoop::unlimited().run(&mut listener, serve).await;
+    // An evicted connection closes only when its task runs, so a burst could use up the descriptors.
+    let connections_max = PendingConnections::count_max() + limits::MONITOR_CALLS_MAX + 1;
+    AcceptLoop::new(connections_max).run(&mut listener, serve).await;
 }
 
 impl Endpoints {

@@ -25,6 +25,8 @@ pub(crate) struct Activity {
     /// fetch session, which it does not list.
     replica_fetches: Mutex<BTreeMap<BrokerId, Tick>>,
     has_panicked: AtomicBool,
+    /// Whether [`Activity::free_preallocated`] has found nothing since the last housekeeping.
+    lacks_preallocated: AtomicBool,
     next_serial: AtomicU64,
 }
 
@@ -61,8 +63,23 @@ impl Activity {
         entries.values().filter_map(Weak::upgrade).collect()
     }
 
-    /// Activates the partitions whose timers are due.
+    /// Frees the preallocated space of all partitions, for a write that has found the disk full.
+    /// Call it without any partition's lock.
+    pub(super) fn free_preallocated(&self) {
+        // On a disk that stays full, each rejected write would otherwise visit every partition.
+        if self.lacks_preallocated.load(Ordering::Relaxed) {
+            return;
+        }
+        let mut has_freed = false;
+        for partition in self.members(PartitionSet::Active) {
+            has_freed |= partition.lock().free_preallocated();
+        }
+        self.lacks_preallocated.store(!has_freed, Ordering::Relaxed);
+    }
+
+    /// Begins a round of housekeeping: activates the partitions whose timers are due.
     pub(crate) fn fire_timers(&self, now: Tick) {
+        self.lacks_preallocated.store(false, Ordering::Relaxed);
         let due: Vec<_> =
             self.timers.locked().extract_if(..=(now, Serial::MAX), |_, _| true).collect();
         for partition in due.iter().filter_map(|(_, partition)| partition.upgrade()) {

@@ -20,6 +20,7 @@ impl Partitions {
         retention: bool,
     ) -> Vec<(Arc<Partition>, Offset)> {
         self.activity().fire_timers(clock.tick());
+        self.resize_reserve();
         let partitions = if retention {
             self.table().partitions().cloned().collect()
         } else {
