@@ -110,7 +110,7 @@ pub mod cluster {
 pub mod config {
     pub use crate::config::{
         BrokerConfig, ConfigError, JAAS, Key, Kind, Layers, Rule, Scope, Settings, TopicConfig,
-        check, is_text, items, items_of, key, keys, set, start_key,
+        check, in_config_unit, is_text, items, items_of, key, keys, set, start_key,
     };
 
     #[cfg(feature = "console")]
@@ -127,7 +127,9 @@ pub mod config {
     }
 
     pub mod yaml {
-        pub use crate::config::yaml::{Scalar, problem};
+        pub use crate::config::yaml::{
+            Node, Scalar, ScalarType, Value, documents, read, read_with,
+        };
     }
 }
 
@@ -739,8 +741,8 @@ pub mod tools {
         pub mod topic_config {
             pub use crate::tools::admin::topic_config::{
                 Configs, DESCRIBE_TIMEOUT, affects_retention, effective, effective_after,
-                in_config_unit, is_set_by, lower_defaults, lowered_default, may_retain_less,
-                overrides, policy_of, retains_less, value_after, values_equal,
+                is_set_by, lower_defaults, lowered_default, may_retain_less, overrides, policy_of,
+                retains_less, value_after, values_equal,
             };
         }
 

@@ -113,6 +113,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         &[
             "types",
             "os",
+            "config",
             "net::http_server",
             "client",
             "schema",

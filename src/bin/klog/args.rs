@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Isolation, Property};
+use klog::internal::config::in_config_unit;
 pub use klog::internal::config::items;
 use klog::internal::records::time::parse_duration;
-use klog::internal::tools::admin::topic_config::in_config_unit;
 use klog::internal::types::limits;
 use klog::types::BrokerId;
 use regex::Regex;

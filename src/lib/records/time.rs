@@ -1,13 +1,15 @@
 //! Parses and formats times and durations.
 
 use std::sync::LazyLock;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use jiff::tz::TimeZone;
-use jiff::{Span, Timestamp, Zoned, civil};
+use jiff::{Timestamp, Zoned, civil};
 
 use super::dates::to_iso;
 use crate::types::WallMs;
+pub use crate::types::duration::parse_duration;
+use crate::types::duration::parse_span;
 
 /// Numbers of this length are epoch seconds (1973 to 2286). As milliseconds they would fall in
 /// early 1970.
@@ -169,24 +171,11 @@ pub fn format_time(ms: i64) -> String {
         .map_or_else(|| ms.to_string(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
 }
 
-/// Parses `10s`, `1m30s` or a number of seconds.
-pub fn parse_duration(text: &str) -> Option<Duration> {
-    if let Ok(seconds) = text.parse::<u32>() {
-        return Some(Duration::from_secs(u64::from(seconds)));
-    }
-    let span = parse_span(text)?;
-    let days = jiff::SpanRelativeTo::days_are_24_hours();
-    span.to_duration(days).ok().and_then(|span| Duration::try_from(span).ok())
-}
-
-/// Rejects commas, which may be decimal or thousands separators (`1,440m`).
-fn parse_span(text: &str) -> Option<Span> {
-    if text.contains(',') { None } else { text.parse().ok() }
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const NOW: i64 = 1_750_000_000_000;

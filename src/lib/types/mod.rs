@@ -2,6 +2,7 @@
 //! names, text decoding and replica placement.
 
 pub(crate) mod backoff;
+pub(crate) mod duration;
 pub(crate) mod files;
 pub(crate) mod limits;
 pub(crate) mod pattern;

@@ -131,12 +131,7 @@ impl Profiles {
     }
 
     fn parse(text: &str) -> anyhow::Result<Profiles> {
-        if text.trim().is_empty() {
-            return Ok(Profiles::default());
-        }
-        serde_yaml::from_str(text).map_err(|error| {
-            Failure::usage(klog::internal::config::yaml::problem(text, &error)).into()
-        })
+        klog::internal::config::yaml::read(text).map_err(|reason| Failure::usage(reason).into())
     }
 
     fn write(&self, path: &Path) -> anyhow::Result<()> {

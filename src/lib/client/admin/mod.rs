@@ -14,6 +14,8 @@ mod quorum;
 mod reassign;
 mod recheck;
 mod share_groups;
+#[cfg(feature = "registry")]
+mod state_topic;
 mod topics;
 mod transactions;
 

@@ -22,7 +22,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::ClusterError;
-use crate::config::yaml::Scalar;
+use crate::config::yaml::{self, Scalar};
 use crate::config::{self, Scope};
 use crate::types::{BrokerId, OrderBy as _, TopicName};
 
@@ -125,17 +125,8 @@ impl Description {
     }
 
     fn parse(text: &str) -> Result<Description, String> {
-        parse_yaml(text)
+        yaml::read(text)
     }
-}
-
-pub(in crate::cluster) fn parse_yaml<T: Default + serde::de::DeserializeOwned>(
-    text: &str,
-) -> Result<T, String> {
-    if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
-        return Ok(T::default());
-    }
-    serde_yaml::from_str(text).map_err(|error| config::yaml::problem(text, &error))
 }
 
 /// Returns `count` nodes with ids from 1 and no overrides.
@@ -277,9 +268,7 @@ pub fn declared_topics(text: &str) -> Result<Vec<Topic>, String> {
         #[serde(deserialize_with = "topics::<_, false>")]
         topics: Vec<Topic>,
     }
-    serde_yaml::from_str(text)
-        .map(|Declared { topics }| topics)
-        .map_err(|error| config::yaml::problem(text, &error))
+    yaml::read(text).map(|Declared { topics }| topics)
 }
 
 pub(in crate::cluster) fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(

@@ -174,7 +174,7 @@ impl Environment {
     }
 
     fn parse(text: &str, path: &Path) -> Result<(Description, Environment), String> {
-        let file: ClusterFile = description::parse_yaml(text)?;
+        let file: ClusterFile = config::yaml::read(text)?;
         let has_acls = file.acls.is_some();
         let mut environment = Environment {
             changes: file.option_changes()?,

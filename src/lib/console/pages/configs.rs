@@ -7,14 +7,14 @@ use super::topics;
 use crate::client::{
     Admin, AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, Topics,
 };
+use crate::config::in_config_unit;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::{render, table, topology};
 use crate::records::command_line::CommandLine;
 use crate::tools::admin::health::{BrokerHealth, BrokerState, Brokers, Registrations};
 use crate::tools::admin::topic_config::{
-    DESCRIBE_TIMEOUT, in_config_unit, is_set_by, lowers_retention, may_retain_less, policy_of,
-    value_after,
+    DESCRIBE_TIMEOUT, is_set_by, lowers_retention, may_retain_less, policy_of, value_after,
 };
 use crate::types::BrokerId;
 use crate::types::OrderBy as _;

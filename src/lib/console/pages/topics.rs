@@ -6,13 +6,14 @@ use axum::response::Response;
 use serde_json::{Value, json};
 
 use crate::client::{Admin, ConfigResource, Isolation, NewTopic, TopicInfo, Topics};
+use crate::config::in_config_unit;
 use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::scan::query::{format_cursor, parse_cursor};
 use crate::console::topology::{self, Topology, check_id, id_text};
 use crate::console::{Console, render, table};
 use crate::records::text::count_of;
-use crate::tools::admin::topic_config::{in_config_unit, policy_of};
+use crate::tools::admin::topic_config::policy_of;
 use crate::tools::admin::{retention, state_topics};
 use crate::tools::offsets::{self, Watermarks};
 use crate::types::{Offset, TopicName, TopicPartition};

@@ -36,11 +36,11 @@ use self::id_file::IdFile;
 use self::routes::AccessPolicy;
 use self::store::Store;
 use crate::client::{
-    Acks, Client, ClientConfig, ClientError, ErrorCode, Isolation, NewTopic, OffsetReset, Password,
+    Acks, Client, ClientConfig, ClientError, ErrorCode, Isolation, OffsetReset, Password,
 };
 use crate::net::http_server::ServerTls;
 use crate::os::Acceptor;
-use crate::types::{CollectMap as _, Offset, TopicName, backoff};
+use crate::types::{Offset, TopicName, backoff};
 
 /// Keeps one attempt short enough for a write to be retried within its own timeout.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -297,29 +297,21 @@ async fn log_ignored_configs(store: &Store) {
 async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<(), ClientError> {
     let replicas = config.replicas.unwrap_or(client.cluster().brokers.len().clamp(1, 3) as i16);
     // If an acknowledged record were lost, its id would be given out again.
-    let mut configs = vec![
-        ("cleanup.policy", "compact"),
-        ("unclean.leader.election.enable", "false"),
-        ("flush.messages", "1"),
-    ];
+    let mut preferred = vec![("unclean.leader.election.enable", "false")];
     if replicas >= 3 {
-        configs.push(("min.insync.replicas", "2"));
+        preferred.push(("min.insync.replicas", "2"));
     }
-    let configs =
-        configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map();
-    let topic = NewTopic {
-        name: config.topic.to_string(),
-        partitions: Some(1),
-        replicas: Some(replicas),
-        configs,
-        ..NewTopic::default()
-    };
+    preferred.push(("flush.messages", "1"));
 
-    let mut results = client.admin().create_topics(&[topic], false).await?;
-    match results.pop() {
-        Some((_, Err(error))) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
-        _ => Ok(()),
+    let name = &config.topic;
+    let omitted = client.admin().create_state_topic(name, Some(replicas), &preferred).await?;
+    for (key, value) in omitted {
+        tracing::warn!(
+            target: "klog::registry",
+            "the cluster rejects {key}={value}, so topic '{name}' has the brokers' default"
+        );
     }
+    Ok(())
 }
 
 /// Overrides the properties on which the write protocol depends. A profile may have set them for

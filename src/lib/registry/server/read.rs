@@ -128,11 +128,10 @@ pub fn schema_text(state: &State, request: &Request) -> ApiResult<Reply> {
 }
 
 pub fn referenced_by(state: &State, request: &Request) -> ApiResult<Reply> {
-    let version = request.version()?;
-    let target = state.version(&request.subject(state), version, version != Version::Latest)?;
+    let target = find_version(state, request, true)?;
     request.page(
         state
-            .referrers(target, false)
+            .referrers(target, request.flag("deleted"))
             .filter(|stored| request.may_read(&stored.subject))
             .map(|stored| stored.id)
             .collect::<BTreeSet<_>>(),
@@ -223,17 +222,7 @@ fn select<'a>(state: &'a State, request: &Request) -> ApiResult<&'a StoredVersio
     } else if let Some(id) = request.path.get("id") {
         (id, id.parse().map(|id| holders_of_id(state, id, &subject)).unwrap_or_default())
     } else {
-        let version = request.version()?;
-        let deleted = request.flag("deleted");
-        // The latest version is a soft-deleted one only if all are.
-        let find = |subject: &str| {
-            state
-                .version(subject, version, false)
-                .or_else(|_| state.version(subject, version, deleted))
-        };
-        let found = state.search_contexts(&subject, &find)?;
-        request.require(AclOperation::Describe, &found.subject)?;
-        return Ok(found);
+        return find_version(state, request, request.flag("deleted"));
     };
 
     if holders.is_empty() {
@@ -243,6 +232,22 @@ fn select<'a>(state: &'a State, request: &Request) -> ApiResult<&'a StoredVersio
     readable.ok_or_else(|| {
         Code::Denied.with(format!("not authorized: schema {name} belongs to {HIDDEN_SUBJECT}"))
     })
+}
+
+/// Finds the subject and version in the path. `deleted` includes soft-deleted versions.
+fn find_version<'a>(
+    state: &'a State,
+    request: &Request,
+    deleted: bool,
+) -> ApiResult<&'a StoredVersion> {
+    let version = request.version()?;
+    // The latest version is a soft-deleted one only if all are.
+    let find = |subject: &str| {
+        state.version(subject, version, false).or_else(|_| state.version(subject, version, deleted))
+    };
+    let found = state.search_contexts(&request.subject(state), &find)?;
+    request.require(AclOperation::Describe, &found.subject)?;
+    Ok(found)
 }
 
 /// Returns the versions that have `id` in one context, those of `subject` first.

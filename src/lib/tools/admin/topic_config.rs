@@ -7,21 +7,12 @@ use crate::client::{
     AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, concurrently,
 };
 use crate::config::{Layers, Scope, Settings, items};
-use crate::records::time::parse_duration;
 use crate::tools::Endpoint;
 use crate::types::{CollectMap as _, TopicName};
 
 /// The timeout for configs that are needed only for a warning. A hung broker must not block the
 /// change itself.
 pub const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The suffixes of Kafka's duration configs, each with its unit.
-const CONFIG_UNITS: [(&str, Duration); 5] = [
-    (".ms", Duration::from_millis(1)),
-    (".secs", Duration::from_secs(1)),
-    (".seconds", Duration::from_secs(1)),
-    (".minutes", Duration::from_secs(60)),
-    (".hours", Duration::from_secs(3600)),
-];
 /// The configs that control deletion.
 const DELETION_CONFIGS: [&str; 3] = [CLEANUP_POLICY, "retention.bytes", "retention.ms"];
 /// The configs that control how long compaction keeps obsolete records.
@@ -269,17 +260,6 @@ fn synonym_as_topic_value(synonym: &ConfigSynonym) -> Option<String> {
             .max(-1)
             .to_string(),
     )
-}
-
-/// Converts a duration such as `7d` to the unit in the config's name. Returns `None` for any other
-/// value, including a duration that is not a whole number of that unit.
-pub fn in_config_unit(key: &str, value: &str) -> Option<String> {
-    let (_, unit) = CONFIG_UNITS.iter().find(|(suffix, _)| key.ends_with(suffix))?;
-    if !value.ends_with(char::is_alphabetic) {
-        return None;
-    }
-    let nanos = parse_duration(value)?.as_nanos();
-    nanos.is_multiple_of(unit.as_nanos()).then(|| (nanos / unit.as_nanos()).to_string())
 }
 
 #[cfg(test)]

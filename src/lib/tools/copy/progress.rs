@@ -9,11 +9,11 @@ use siphasher::sip::SipHasher;
 
 use super::stall::StallMonitor;
 use crate::client::{
-    ClientError, ErrorCode, Isolation, NewRecord, NewTopic, Producer, PushError, TopicWriter,
+    ClientError, ErrorCode, Isolation, NewRecord, Producer, PushError, TopicWriter,
 };
 use crate::records::error::Context as _;
 use crate::tools::admin::state_topics::PROGRESS_PREFIX;
-use crate::tools::admin::topic_config::{Configs, policy_of};
+use crate::tools::admin::topic_config::policy_of;
 use crate::tools::read::blocking::read_records;
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
@@ -24,7 +24,7 @@ const START_KEY: &str = "start";
 /// The part of an id that fits into the topic's name, together with a hash.
 const NAME_CHARS_MAX: usize = 200;
 /// A run reads the whole topic at its start, and compaction skips the active segment.
-const SEGMENT_BYTES: u32 = 4 << 20;
+const SEGMENT_BYTES: &str = "4194304";
 
 /// The latest committed value of each key.
 pub type Entries = BTreeMap<String, String>;
@@ -244,31 +244,9 @@ pub(super) fn create_compacted(
     name: &TopicName,
     replicas: Option<i16>,
 ) -> Result<(), ClientError> {
-    let create = |configs: &Configs| {
-        let new = NewTopic {
-            name: name.to_string(),
-            partitions: Some(1),
-            replicas,
-            configs: configs.clone(),
-            ..NewTopic::default()
-        };
-        let outcomes = endpoint.wait(endpoint.client.admin().create_topics(&[new], false))?;
-        outcomes.into_iter().try_for_each(|(_, outcome)| outcome.map(drop))
-    };
-    let compact = Configs::from([("cleanup.policy".to_owned(), "compact".to_owned())]);
-    let mut preferred = compact.clone();
-    preferred.insert("segment.bytes".to_owned(), SEGMENT_BYTES.to_string());
-
-    let mut created = create(&preferred);
-    // Hosted services limit the segment size.
-    let code = created.as_ref().err().and_then(ClientError::code);
-    if matches!(code, Some(ErrorCode::PolicyViolation | ErrorCode::InvalidConfig)) {
-        created = create(&compact);
-    }
-    match created {
-        Err(error) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
-        Ok(()) | Err(_) => endpoint.wait(endpoint.client.wait_for_topic(name, 1)).map(drop),
-    }
+    let preferred = [("segment.bytes", SEGMENT_BYTES)];
+    endpoint.wait(endpoint.client.admin().create_state_topic(name, replicas, &preferred))?;
+    endpoint.wait(endpoint.client.wait_for_topic(name, 1)).map(drop)
 }
 
 /// Returns the topic of a transactional id. Stored progress depends on the result.

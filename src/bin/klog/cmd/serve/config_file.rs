@@ -28,13 +28,8 @@ pub fn read(path: &Path, foreign: &mut config::Settings, apply: Apply<'_>) -> an
     }
 
     let text = text::read(path).with_context(context)?;
-    if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
-        return Ok(());
-    }
-    let settings = serde_yaml::Deserializer::from_str(&text);
-    YamlVisitor { apply }.deserialize(settings).map_err(|error| {
-        Failure::usage(format!("{}: {}", path.display(), yaml::problem(&text, &error))).into()
-    })
+    yaml::read_with(&text, YamlVisitor { apply })
+        .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())).into())
 }
 
 struct YamlVisitor<'a> {

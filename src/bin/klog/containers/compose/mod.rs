@@ -1,12 +1,13 @@
 //! Translates a Docker Compose project into the definition of a local cluster.
 //!
-//! `yaml`, `variables`, `project` and `service` follow the Compose specification. `role` recognizes
+//! `yaml`, `variables`, `env_file`, `project` and `service` follow Compose. `role` recognizes
 //! each service, and `shell`, `script` and `setup` read what its command would create. `broker`,
 //! `redpanda`, `listeners` and `nodes` turn the brokers into nodes. `program_config` and `services`
 //! replace the schema registry and the UI.
 //! Nothing in a project is ever executed, and no address in it is bound or dialled.
 
 mod broker;
+mod env_file;
 mod listeners;
 mod location;
 mod nodes;

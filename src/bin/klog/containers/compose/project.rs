@@ -61,7 +61,7 @@ impl Project {
         let paths: Vec<&Path> =
             std::iter::once(first).chain(overrides.iter().map(PathBuf::as_path)).collect();
         let name = project_name(&paths, base, &directory)?;
-        let mut variables = Variables::of_process().with_defaults_from(base)?;
+        let mut variables = Variables::of_project(base)?;
         variables.set(NAME_VARIABLE, &name);
         let variables = Rc::new(variables);
         let mut project =
@@ -145,7 +145,7 @@ impl Project {
         .collect();
         let mut services = Vec::new();
         for (name, layers) in all.iter().filter(|(_, layers)| !layers.is_empty()) {
-            services.push(Service::read(name, layers, &self.documents, &profiles));
+            services.push(Service::read(name, layers, &self.documents, &self.variables, &profiles));
         }
         // A service that exceeds the limit leaves all later ones unread.
         self.variables.spend(0).map_err(Failure::usage)?;
@@ -164,7 +164,7 @@ impl Project {
 
 /// Reads the files for the name alone, because any other value may refer to it.
 fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String, Failure> {
-    let variables = Rc::new(Variables::of_process().with_defaults_from(base)?);
+    let variables = Rc::new(Variables::of_project(base)?);
     let mut in_files = String::new();
     for path in paths {
         for document in yaml::read(path, base, &variables)? {

@@ -3,9 +3,12 @@
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use indexmap::IndexMap;
 use klog::internal::config::Settings;
 
-use super::location::{error_at, location};
+use super::env_file::{EnvFiles, Format};
+use super::location::error_at;
+use super::variables::Variables;
 use super::yaml::{Merge, Node, Value};
 use crate::containers::image::mounts::{Mount, Mounts};
 use crate::error::Failure;
@@ -61,11 +64,12 @@ pub struct PublishedPort {
 
 impl Service {
     /// `layers` are the service's definitions and `documents` the project's files, both in rising
-    /// precedence.
+    /// precedence. `variables` are those of the top-level project.
     pub fn read(
         name: &str,
         layers: &[Node],
         documents: &[Node],
+        variables: &Variables,
         active_profiles: &[&str],
     ) -> Service {
         let location = layers
@@ -89,13 +93,10 @@ impl Service {
             service.optional_text(last_value(layers, "network_mode")) == "host";
         service.read_activation(layers, active_profiles);
 
-        // `environment` overrides the files.
-        for entry in list_items(layers, "env_file") {
-            service.add_env_file(entry);
-        }
         for node in values(layers, "environment") {
             service.add_environment(node);
         }
+        service.add_env_files(&list_items(layers, "env_file"), variables);
         for entry in list_items(layers, "ports") {
             service.add_port(entry);
         }
@@ -321,18 +322,38 @@ impl Service {
         self.variable_locations.insert(name, location);
     }
 
-    fn add_env_file(&mut self, entry: &Node) {
-        let path = host_path(entry, &self.text(entry.get("path").unwrap_or(entry)));
-        if self.optional_text(entry.get("required")) == "false" && !path.exists() {
-            return;
+    /// Adds the variables that `environment` does not name. Even in an included project, the files
+    /// refer to the `variables` of the top-level one.
+    fn add_env_files(&mut self, entries: &[&Node], variables: &Variables) {
+        // A repeated path keeps its first position, and takes its last attributes.
+        let mut unique = IndexMap::new();
+        for &entry in entries {
+            let path = self.text(entry.get("path").unwrap_or(entry));
+            unique.insert((&entry.source.directory, path), entry);
         }
-        match entry.source.variables.read_env_file(&path) {
-            Ok(all) => {
-                for (name, value, line) in all {
-                    self.set_variable(name, Some(value), location(&path, line));
-                }
+
+        let environment = self.environment.clone();
+        let mut files = EnvFiles::new(variables, &environment);
+        for ((_, path), entry) in unique {
+            let path = host_path(entry, &path);
+            let required = self.optional_text(entry.get("required")).to_ascii_lowercase();
+            if ["false", "no", "n", "off"].contains(&required.as_str()) && !path.exists() {
+                continue;
             }
-            Err(failure) => self.fail(entry, &failure.message),
+            let read = match self.optional_text(entry.get("format")).as_str() {
+                "" => files.read(&path, Format::Dotenv),
+                "raw" => files.read(&path, Format::Raw),
+                _ => Err(Failure::usage("the only 'format' of an env_file is 'raw'")),
+            };
+            if let Err(failure) = read {
+                self.fail(entry, &failure.message);
+            }
+        }
+        for (name, location) in files.locations {
+            if !self.variable_locations.contains_key(&name) {
+                let value = files.values.remove(&name);
+                self.set_variable(name, value, location);
+            }
         }
     }
 
@@ -346,12 +367,16 @@ impl Service {
             }
             Value::Map(entries) => {
                 for (name, node) in entries.iter() {
+                    if node.merge == Merge::Reset {
+                        self.environment.remove(name);
+                        self.variable_locations.remove(name);
+                        continue;
+                    }
                     let value = if matches!(node.value, Value::Null) {
                         inherited(name)
                     } else {
                         Some(self.text(node))
                     };
-                    let value = if node.merge == Merge::Reset { None } else { value };
                     self.set_variable(name.clone(), value, node.location());
                 }
             }

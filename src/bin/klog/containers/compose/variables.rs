@@ -1,4 +1,4 @@
-//! Compose's variables: `${NAME:-default}` interpolation, and the format of `.env` and `env_file`.
+//! Compose's variables: `${NAME:-default}` interpolation, and the size limits of a project.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use klog::internal::config::{Settings, text};
 
-use super::location::{error_at, location};
+use super::env_file::{EnvFiles, Format};
 use crate::error::Failure;
 
 /// The size limit of each file.
@@ -30,11 +30,26 @@ pub struct Variables {
 }
 
 impl Variables {
-    pub fn of_process() -> Variables {
+    /// Returns the variables of the process, and as defaults those of the files in
+    /// `COMPOSE_ENV_FILES` or else of `directory/.env`.
+    pub fn of_project(directory: &Path) -> Result<Variables, Failure> {
         let values = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        Variables { values: values.collect(), ..Variables::default() }
+        let process = Variables { values: values.collect(), ..Variables::default() };
+
+        // These paths are relative to the working directory, not to the project.
+        let listed = process.get("COMPOSE_ENV_FILES").unwrap_or_default().split(',');
+        let paths: Vec<_> = listed.filter(|path| !path.is_empty()).map(PathBuf::from).collect();
+        if !paths.is_empty() {
+            return process.with_defaults(&paths);
+        }
+        let disable = process.get("COMPOSE_DISABLE_ENV_FILE").map(str::to_ascii_lowercase);
+        match disable.as_deref() {
+            Some("1" | "t" | "true") => Ok(process),
+            Some("0" | "f" | "false") | None => process.with_defaults_from(directory),
+            Some(_) => Err(Failure::usage("COMPOSE_DISABLE_ENV_FILE must be true or false")),
+        }
     }
 
     /// Adds the variables of `directory/.env` that are not set yet.
@@ -47,13 +62,14 @@ impl Variables {
     /// Adds the variables of these files that are not set yet. A later file overrides earlier ones,
     /// and may refer to them.
     pub fn with_defaults(mut self, paths: &[PathBuf]) -> Result<Variables, Failure> {
-        let fixed = self.values.clone();
+        let no_environment = Settings::new();
+        let mut files = EnvFiles::new(&self, &no_environment);
         for path in paths {
-            for (name, value, _) in self.read_env_file(path)? {
-                if !fixed.contains_key(&name) {
-                    self.values.insert(name, value);
-                }
-            }
+            files.read(path, Format::Dotenv)?;
+        }
+        let defaults = files.values;
+        for (name, value) in defaults {
+            self.values.entry(name).or_insert(value);
         }
         Ok(self)
     }
@@ -96,13 +112,18 @@ impl Variables {
     /// Replaces the references in `text`. Adds to `unset` the variables that have neither a value
     /// nor a default.
     pub fn interpolate(&self, text: &str, unset: &mut Vec<String>) -> Result<String, String> {
-        self.expand(text, &Settings::new(), unset, 0)
+        self.expand(text, &[], unset, 0)
+    }
+
+    /// Replaces the references in `text`, and looks for missing variables in each of `fallback`.
+    pub fn interpolate_with(&self, text: &str, fallback: &[&Settings]) -> Result<String, String> {
+        self.expand(text, fallback, &mut Vec::new(), 0)
     }
 
     fn expand(
         &self,
         mut text: &str,
-        fallback: &Settings,
+        fallback: &[&Settings],
         unset: &mut Vec<String>,
         depth: usize,
     ) -> Result<String, String> {
@@ -142,11 +163,12 @@ impl Variables {
         &self,
         name: &str,
         modifier: &str,
-        fallback: &Settings,
+        fallback: &[&Settings],
         unset: &mut Vec<String>,
         depth: usize,
     ) -> Result<String, String> {
-        let value = self.get(name).or(fallback.get(name).map(String::as_str));
+        let from_fallback = fallback.iter().find_map(|values| values.get(name));
+        let value = self.get(name).or(from_fallback.map(String::as_str));
         if modifier.is_empty() {
             if value.is_none() {
                 unset.push(name.to_owned());
@@ -169,57 +191,6 @@ impl Variables {
             _ => Err(SYNTAX.to_owned()),
         }
     }
-
-    /// Returns the name, value and line of each variable in a file. Errors never quote a value.
-    pub fn read_env_file(&self, path: &Path) -> Result<Vec<(String, String, usize)>, Failure> {
-        let text = self.read(path)?;
-        let mut entries = Vec::new();
-        let mut earlier = Settings::new();
-        let mut lines = (1..).zip(text.lines());
-        while let Some((line, first)) = lines.next() {
-            let statement = first.trim_start();
-            if statement.is_empty() || statement.starts_with('#') {
-                continue;
-            }
-
-            let invalid = |reason: &str| error_at(&location(path, line), reason);
-            let statement = statement
-                .strip_prefix("export")
-                .filter(|rest| rest.starts_with([' ', '\t']))
-                .unwrap_or(statement);
-            let (name, written) = statement
-                .split_once(['=', ':'])
-                .map_or((statement, None), |(name, value)| (name, Some(value)));
-            let name = name.trim();
-            if !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
-                return Err(invalid("expected NAME=VALUE"));
-            }
-
-            let template = match written.map(str::trim_start) {
-                None => self.get(name).map(|value| value.replace('$', "$$")),
-                Some(quoted) if quoted.starts_with(['"', '\'']) => {
-                    let mut following = lines
-                        .by_ref()
-                        .flat_map(|(_, line)| std::iter::once('\n').chain(line.chars()));
-                    Some(
-                        unquote(&mut quoted.chars().chain(&mut following))
-                            .ok_or_else(|| invalid("the quote is not closed"))?,
-                    )
-                }
-                Some(plain) => {
-                    Some(plain.split(" #").next().unwrap_or_default().trim_end().to_owned())
-                }
-            };
-            if let Some(template) = template {
-                let value = self
-                    .expand(&template, &earlier, &mut Vec::new(), 0)
-                    .map_err(|reason| invalid(&reason))?;
-                earlier.insert(name.to_owned(), value.clone());
-                entries.push((name.to_owned(), value, line));
-            }
-        }
-        Ok(entries)
-    }
 }
 
 /// Reads a regular file, up to one byte past the size limit.
@@ -230,29 +201,6 @@ pub fn read_start(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
-}
-
-/// Reads a quoted value, and returns it with each literal `$` doubled.
-fn unquote(chars: &mut dyn Iterator<Item = char>) -> Option<String> {
-    let quote = chars.next()?;
-    let mut value = String::new();
-    loop {
-        match chars.next()? {
-            c if c == quote => return Some(value),
-            '$' if quote == '\'' => value += "$$",
-            '\\' => match (chars.next()?, quote) {
-                (c, _) if c == quote => value.push(c),
-                ('n', '"') => value.push('\n'),
-                ('r', '"') => value.push('\r'),
-                ('t', '"') => value.push('\t'),
-                ('\\', '"') => value.push('\\'),
-                ('$', '"') => value += "$$",
-                ('$', _) => value += "\\$$",
-                (c, _) => value.extend(['\\', c]),
-            },
-            c => value.push(c),
-        }
-    }
 }
 
 /// Returns the length of the variable name at the start of `text`.

@@ -1,25 +1,14 @@
-//! Parses a Compose file into a tree in which every value knows its file and line. Aliases and
-//! merge keys are expanded.
-//!
-//! serde_yaml reports no positions, but it lends most strings from the input, and the address of
-//! such a string gives its line.
+//! Parses a Compose file into a tree in which every value knows its file and line.
 
-use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use serde::de::{
-    DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
-};
+use klog::internal::config::yaml::{self, ScalarType};
 
 use super::location::location;
 use super::variables::Variables;
 use crate::error::Failure;
-
-/// The parser takes time quadratic in the number of open brackets.
-const OPEN_BRACKETS_MAX: usize = 256;
 
 /// A file, and the context in which its values are read.
 pub struct Source {
@@ -133,164 +122,61 @@ fn flatten(key: &str, node: &Node, entries: &mut Vec<(String, String)>) -> Resul
 }
 
 pub fn parse(text: &str, source: &Rc<Source>) -> Result<Vec<Node>, String> {
-    let mut open = 0_usize;
-    for (line, number) in text.lines().zip(1..) {
-        for byte in line.bytes() {
-            open = (open + usize::from(b"[{".contains(&byte)))
-                .saturating_sub(usize::from(b"]}".contains(&byte)));
-            if open > OPEN_BRACKETS_MAX {
-                return Err(format!(
-                    "more than {OPEN_BRACKETS_MAX} brackets are open at line {number}"
-                ));
-            }
-        }
-    }
+    yaml::documents(text)?.iter().map(|document| convert(document, source)).collect()
+}
 
-    let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
-    let seed = NodeSeed { text, line_ends: &line_ends, line: &Cell::new(1), source };
-    let explain = |error: serde_yaml::Error| {
-        klog::internal::config::yaml::problem(text, &error)
-            .replace("repetition limit exceeded", "the aliases expand too often")
+fn convert(node: &yaml::Node, source: &Rc<Source>) -> Result<Node, String> {
+    let value = match &node.value {
+        yaml::Value::Scalar(scalar_type) => scalar(*scalar_type, node),
+        yaml::Value::List(items) => {
+            let items = items.iter().map(|item| convert(item, source));
+            Value::List(Rc::new(items.collect::<Result<_, _>>()?))
+        }
+        yaml::Value::Map(pairs) => {
+            let mut names = BTreeSet::new();
+            let mut entries = Vec::new();
+            for (yaml::Node { text: name, line, .. }, value) in pairs {
+                source.variables.spend(name.len())?;
+                let is_new = names.insert(name);
+                if !is_new {
+                    return Err(format!("line {line} repeats the key '{name}' of the mapping"));
+                }
+                entries.push((name.clone(), Node { line: *line, ..convert(value, source)? }));
+            }
+            Value::Map(Rc::new(entries))
+        }
     };
-    serde_yaml::Deserializer::from_str(text)
-        .map(|document| seed.deserialize(document).map_err(explain))
-        .collect()
+    source.variables.spend(node.text.len())?;
+    let merge = match node.tag.as_deref() {
+        Some("override") => Merge::Override,
+        Some("reset") => Merge::Reset,
+        Some(_) | None => Merge::Extend,
+    };
+    Ok(Node { value, merge, source: Rc::clone(source), line: node.line })
 }
 
-#[derive(Clone, Copy)]
-struct NodeSeed<'a> {
-    text: &'a str,
-    line_ends: &'a [usize],
-    /// The line of the latest string that was lent from `text`.
-    line: &'a Cell<usize>,
-    source: &'a Rc<Source>,
+/// As in Compose, an unquoted number loses its spelling: `1.10` becomes `1.1`.
+fn scalar(scalar_type: ScalarType, node: &yaml::Node) -> Value {
+    Value::Text(match scalar_type {
+        ScalarType::Null => return Value::Null,
+        ScalarType::Bool(value) => value.to_string(),
+        ScalarType::Unsigned(value) => value.to_string(),
+        ScalarType::Signed(value) => value.to_string(),
+        ScalarType::Float(value) => value.to_string(),
+        ScalarType::Text => match legacy_integer(&node.text) {
+            Some(value) if node.is_plain => value.to_string(),
+            Some(_) | None => node.text.clone(),
+        },
+    })
 }
 
-impl NodeSeed<'_> {
-    fn node<E: Error>(self, value: Value, line: usize) -> Result<Node, E> {
-        let bytes = if let Value::Text(text) = &value { text.len() } else { 0 };
-        self.source.variables.spend(bytes).map_err(E::custom)?;
-        Ok(Node { value, merge: Merge::Extend, source: Rc::clone(self.source), line })
+/// Parses the integers of YAML 1.1 that Compose still reads: `1_000`, and the octal `010`.
+fn legacy_integer(text: &str) -> Option<i64> {
+    if text.starts_with('_') {
+        return None;
     }
-}
-
-impl<'de> DeserializeSeed<'de> for NodeSeed<'_> {
-    type Value = Node;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Node, D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for NodeSeed<'_> {
-    type Value = Node;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a YAML value")
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<Node, E> {
-        self.node(Value::Text(text.to_owned()), self.line.get())
-    }
-
-    fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<Node, E> {
-        if let Some(offset) = text
-            .as_ptr()
-            .addr()
-            .checked_sub(self.text.as_ptr().addr())
-            .filter(|offset| *offset < self.text.len())
-        {
-            self.line.set(self.line_ends.partition_point(|end| *end < offset) + 1);
-        }
-        self.visit_str(text)
-    }
-
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Node, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_i64<E: Error>(self, value: i64) -> Result<Node, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Node, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_i128<E: Error>(self, value: i128) -> Result<Node, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_u128<E: Error>(self, value: u128) -> Result<Node, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    /// As in Compose, `1.10` becomes `1.1`.
-    fn visit_f64<E: Error>(self, value: f64) -> Result<Node, E> {
-        self.visit_str(&value.to_string())
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<Node, E> {
-        self.node(Value::Null, self.line.get())
-    }
-
-    fn visit_none<E: Error>(self) -> Result<Node, E> {
-        self.visit_unit()
-    }
-
-    fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<Node, A::Error> {
-        let (tag, value) = tagged.variant::<String>()?;
-        let merge = match tag.as_str() {
-            "override" => Merge::Override,
-            "reset" => Merge::Reset,
-            _ => Merge::Extend,
-        };
-        Ok(Node { merge, ..value.newtype_variant_seed(self)? })
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Node, A::Error> {
-        let line = self.line.get();
-        let mut items = Vec::new();
-        while let Some(item) = list.next_element_seed(self)? {
-            items.push(item);
-        }
-        let line = items.first().map_or(line, |first| first.line);
-        self.node(Value::List(Rc::new(items)), line)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
-        let mut entries = Vec::new();
-        let mut merged = Vec::<(String, Node)>::new();
-        let mut names = BTreeSet::new();
-        while let Some(Node { value: key, line, .. }) = map.next_key_seed(self)? {
-            let node = Node { line, ..map.next_value_seed(self)? };
-            match key {
-                Value::Text(name) if name == "<<" => {
-                    merged.extend(node.items().iter().flat_map(Node::entries).cloned())
-                }
-                Value::Text(name) => {
-                    let is_new = names.insert(name.clone());
-                    if !is_new {
-                        return Err(A::Error::custom(format!(
-                            "line {line} repeats the key '{name}' of the mapping"
-                        )));
-                    }
-                    entries.push((name, node));
-                }
-                Value::Null | Value::List(_) | Value::Map(_) => {
-                    return Err(A::Error::custom("a key is not a string"));
-                }
-            }
-        }
-
-        // The mapping's own keys win, then the earlier of the merged mappings.
-        for (name, node) in merged {
-            let is_new = names.insert(name.clone());
-            if is_new {
-                entries.push((name, node));
-            }
-        }
-        let line = entries.first().map_or(self.line.get(), |(_, first)| first.line);
-        self.node(Value::Map(Rc::new(entries)), line)
-    }
+    let digits = text.replace('_', "");
+    let is_octal = digits.trim_start_matches(['+', '-']).starts_with('0');
+    let octal = i64::from_str_radix(&digits, 8).ok().filter(|_| is_octal);
+    octal.or_else(|| digits.parse().ok())
 }

@@ -4,10 +4,11 @@
 use klog::internal::config::{Scope, keys, start_key};
 
 /// Prefixes of components that klog does not run. Their credentials protect nothing in the broker.
-const ABSENT_COMPONENTS: &str = "zookeeper. confluent.balancer. confluent.license \
-     confluent.metrics. confluent.monitoring. confluent.schema.registry. confluent.support. \
-     confluent.telemetry. confluent.basic.auth. cruise.control. kafka.rest. password.encoder. \
+const ABSENT_COMPONENTS: &str = "zookeeper. cruise.control. kafka.rest. password.encoder. \
      delegation.token. remote.log. rsm.config. rlmm.config. schema.registry. producer. consumer.";
+/// Confluent's components that are named after security but protect no listener: the audit log, and
+/// the stores of the broker's own client of the schema registry.
+const CONFLUENT_CLIENTS: &str = "security.event. ssl.key ssl.truststore. ssl.protocol";
 /// Client properties that are common in broker configs. `Ignored::into_warnings` compares them with
 /// the listeners.
 const CLIENT_PROPERTIES: [&str; 3] =
@@ -25,7 +26,13 @@ const ACCESS_KEYS: &str = "listeners advertised.listeners host.name controller.l
 
 /// Whether the key belongs to a component that klog does not run.
 pub fn is_of_absent_component(key: &str) -> bool {
-    ABSENT_COMPONENTS.split(' ').any(|prefix| key.starts_with(prefix))
+    let Some(rest) = key.strip_prefix("confluent.") else {
+        return ABSENT_COMPONENTS.split(' ').any(|prefix| key.starts_with(prefix));
+    };
+    // The first word names the component. Later words, as in `tier.s3.ssl.…`, configure only it.
+    let component = rest.split('.').next().unwrap_or_default();
+    let may_protect_listener = is_about_security(component) || component.starts_with("listener");
+    !may_protect_listener || CONFLUENT_CLIENTS.split(' ').any(|prefix| rest.starts_with(prefix))
 }
 
 /// Fails if ignoring this unknown key could weaken security. The message does not repeat the key.

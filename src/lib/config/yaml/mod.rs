@@ -1,0 +1,66 @@
+//! Reads every YAML file of klog: limits its size, expands aliases and `<<` merge keys, and gives
+//! each error a line.
+//!
+//! serde_yaml cannot merge while it deserializes, and its `Value` has neither positions nor the
+//! spelling of numbers. So `tree` parses the text into [`Node`]s, and `deserializer` reads types
+//! from those.
+
+mod deserializer;
+mod message;
+mod nesting;
+mod scalar;
+mod tree;
+
+use std::marker::PhantomData;
+
+use serde::de::{DeserializeOwned, DeserializeSeed};
+
+pub use scalar::Scalar;
+pub use tree::{Node, ScalarType, Value, documents};
+
+/// As in Compose, top-level keys with this prefix only hold anchors.
+const EXTENSION_PREFIX: &str = "x-";
+
+/// Reads a file of one document. An empty file counts as an empty mapping.
+///
+/// # Errors
+///
+/// Returns a message that names the problem and its line, and quotes no password.
+pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    read_with(text, PhantomData::<T>)
+}
+
+/// Like [`read`], for a reader that has state.
+pub fn read_with<T>(
+    text: &str,
+    seed: impl for<'de> DeserializeSeed<'de, Value = T>,
+) -> Result<T, String> {
+    let root = only_document(text)?;
+    seed.deserialize(&root).map_err(|error| explain(text, &root, &error))
+}
+
+fn only_document(text: &str) -> Result<Node, String> {
+    let mut documents = documents(text)?.into_iter().filter(|document| !document.is_null());
+    let mut root = documents.next().unwrap_or_default();
+    if let Some(Node { line, .. }) = documents.next() {
+        return Err(format!("more than one document: remove the '---' before line {line}"));
+    }
+    if let Value::Map(entries) = &mut root.value {
+        entries.retain(|(key, _)| !key.text.starts_with(EXTENSION_PREFIX));
+    }
+    Ok(root)
+}
+
+fn explain(text: &str, root: &Node, error: &deserializer::Error) -> String {
+    let index = error.index.unwrap_or(root.index);
+    let message = tree::error_at(text, index, &error.message);
+    let is_top_level_key = match &root.value {
+        Value::Map(entries) => entries.iter().any(|(key, _)| key.index == index),
+        Value::Scalar(_) | Value::List(_) => false,
+    };
+    if is_top_level_key && text.contains("<<") {
+        format!("{message} (a key that only holds an anchor must start with '{EXTENSION_PREFIX}')")
+    } else {
+        message
+    }
+}
