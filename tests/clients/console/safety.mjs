@@ -104,7 +104,7 @@ export async function safetyChecks({ origin, prefix, pid }) {
     for (const [code, error] of [
       ["select(", /invalid jq expression/],
       ["last(repeat(1))", /ran for more than/],
-      ['"x" * 200000000 | [., . + "a", . + "b"] | length', /MiB of memory/],
+      ['"x" * 200000000 | [., . + "a", . + "b"] | length', /it needed more than/],
       ['"x" * 5000000', /was stopped/],
     ]) {
       assert.match(jsonLines((await send(`${base}/scan?${query(code)}`)).body).at(-1).error ?? code, error);

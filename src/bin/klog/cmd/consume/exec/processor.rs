@@ -73,7 +73,7 @@ impl<'a> Processor<'a> {
     pub fn push(&mut self, fetched: Fetched, end: Option<Offset>) {
         let tp = fetched.tp();
         let partition = self.partitions.entry(tp.clone()).or_insert_with(|| Partition {
-            queue: PartitionQueue::new(tp.clone(), fetched.from_offset()),
+            queue: PartitionQueue::new(fetched.from_offset()),
             delivery: None,
         });
         partition.queue.push(fetched, end);

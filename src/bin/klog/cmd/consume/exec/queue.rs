@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use klog::client::{ClientError, Compression, Fetched};
 use klog::internal::tools::read::OwnedRecord;
-use klog::types::{Offset, TopicPartition};
+use klog::types::Offset;
 
 use crate::cmd::consume::plan::read_up_to;
 use crate::cmd::consume::printer::Printer;
@@ -25,7 +25,6 @@ const BATCH_BYTES_MAX: usize = 32 << 20;
 const DECOMPRESS_BYTES: usize = 64 << 10;
 
 pub struct PartitionQueue {
-    tp: TopicPartition,
     fetches: VecDeque<QueuedFetch>,
     records: VecDeque<QueuedRecord>,
     records_bytes: usize,
@@ -72,9 +71,8 @@ impl FormattedRecord {
 }
 
 impl PartitionQueue {
-    pub fn new(tp: TopicPartition, start: Offset) -> PartitionQueue {
+    pub fn new(start: Offset) -> PartitionQueue {
         PartitionQueue {
-            tp,
             fetches: VecDeque::new(),
             records: VecDeque::new(),
             records_bytes: 0,
