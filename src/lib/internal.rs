@@ -718,10 +718,12 @@ pub mod tools {
             pub use crate::tools::admin::marker_lag::explain;
         }
 
+        pub mod owned_topics {
+            pub use crate::tools::admin::owned_topics::{by_name, by_records};
+        }
+
         pub mod reassignment {
-            pub use crate::tools::admin::reassignment::{
-                ReplicaChange, plan, plan_replication_factor,
-            };
+            pub use crate::tools::admin::reassignment::{Planner, ReplicaChange};
         }
 
         pub mod reset {

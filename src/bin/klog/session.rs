@@ -93,7 +93,6 @@ impl Session {
         crate::process::threads::check(WORKER_THREADS)?;
         let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
         let session = Session::connect(runtime, config)?;
-        session.runtime.spawn(watch_throttle(session.client.clone(), session.out).boxed());
         session
             .block_on(session.client.reach())
             .map_err(|error| connect_error(error, &session.brokers, session.out))?;
@@ -109,6 +108,7 @@ impl Session {
         let client = runtime
             .block_on(Client::connect(client))
             .map_err(|error| connect_error(error, &brokers, out))?;
+        runtime.spawn(watch_throttle(client.clone(), out).boxed());
         Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
     }
 
@@ -237,28 +237,30 @@ impl Session {
         self.runtime.block_on(async {
             tokio::select! {
                 () = &mut future => return,
-                () = tokio::time::sleep(SLOW_REQUEST) => match self.client.throttled() {
-                    throttled if throttled < NOTICEABLE_THROTTLE => out.info(STILL_WAITING),
-                    throttled => report_throttle(throttled, out),
-                },
+                () = tokio::time::sleep(SLOW_REQUEST) => {}
+            }
+            if self.client.throttled() < NOTICEABLE_THROTTLE {
+                out.info(STILL_WAITING);
             }
             future.await;
         });
     }
 }
 
+/// Reports the total throttle time once it is noticeable, and again whenever it has quadrupled.
 async fn watch_throttle(client: Client, out: Output) {
-    while client.throttled() < NOTICEABLE_THROTTLE {
+    let mut next = NOTICEABLE_THROTTLE;
+    loop {
         tokio::time::sleep(NOTICEABLE_THROTTLE / 2).await;
+        let throttled = client.throttled();
+        if throttled >= next {
+            out.info(format!(
+                "throttled by a broker quota for {:.0} s so far (see 'klog quota list')",
+                throttled.as_secs_f64().ceil()
+            ));
+            next = throttled.saturating_mul(4);
+        }
     }
-    report_throttle(client.throttled(), out);
-}
-
-fn report_throttle(throttled: Duration, out: Output) {
-    out.info(format!(
-        "throttled by a broker quota for {:.0} s so far (see 'klog quota list')",
-        throttled.as_secs_f64().ceil()
-    ));
 }
 
 /// Adds context to a connection error. It names the source of implicit brokers, which may be

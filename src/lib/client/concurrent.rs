@@ -15,7 +15,7 @@ use crate::host::Instant;
 const CONCURRENCY_MAX: usize = 64;
 
 tokio::task_local! {
-    /// When any of the concurrent requests last received a response.
+    /// When any of the concurrent requests last received a response, plus its throttle time.
     static LAST_RESPONSE: Cell<Instant>;
 }
 
@@ -42,9 +42,9 @@ pub async fn try_concurrently<T, E>(
 }
 
 /// Extends the timeouts of the requests that run concurrently with the current one, if there are
-/// any.
-pub(super) fn record_response() {
-    let _ = LAST_RESPONSE.try_with(|at| at.set(Instant::now()));
+/// any. They cannot get a response during the `throttle` time.
+pub(super) fn record_response(throttle: Duration) {
+    let _ = LAST_RESPONSE.try_with(|at| at.set(at.get().max(Instant::now() + throttle)));
 }
 
 /// Returns the output of `attempt`, or `None` after `timeout`.
@@ -72,7 +72,9 @@ async fn expiry(first: Duration, idle_timeout: Duration) {
     while let Some(wait) = next {
         tokio::time::sleep(wait).await;
         next = LAST_RESPONSE
-            .try_with(|at| idle_timeout.checked_sub(at.get().elapsed()))
+            .try_with(|at| {
+                idle_timeout.checked_sub(Instant::now().saturating_duration_since(at.get()))
+            })
             .ok()
             .flatten();
     }

@@ -199,6 +199,11 @@ impl Connection {
         Duration::from_millis(self.throttled_ms.load(Ordering::Relaxed))
     }
 
+    /// Returns the part of the throttle time that has not elapsed yet.
+    pub(super) fn throttle_left(&self) -> Duration {
+        self.state.last_read.get().saturating_duration_since(Instant::now())
+    }
+
     /// Returns why the connection was closed, or `None` if it is open.
     pub fn close_reason(&self) -> Option<&str> {
         self.state.closed.get().map(|closed| closed.reason.as_str())
@@ -382,13 +387,13 @@ impl Connection {
         version: i16,
         frame: Bytes,
     ) -> Result<R::Response, ClientError> {
-        concurrent::record_response();
         let mut response = self.parse::<R>(version, frame)?;
         if let Some(ms) =
             response.throttle_time_ms().and_then(|ms| u64::try_from(*ms).ok()).filter(|ms| *ms > 0)
         {
             self.record_throttle(ms);
         }
+        concurrent::record_response(self.throttle_left());
         Ok(response)
     }
 
@@ -404,8 +409,7 @@ impl Connection {
     /// Extends the timeouts, because the broker reads no requests during the throttle time
     /// (KIP-219).
     fn record_throttle(&self, ms: u64) {
-        let remaining_ms =
-            self.state.last_read.get().saturating_duration_since(Instant::now()).as_millis();
+        let remaining_ms = self.throttle_left().as_millis();
         self.throttled_ms.fetch_add(
             ms.saturating_sub(u64::try_from(remaining_ms).unwrap_or(u64::MAX)),
             Ordering::Relaxed,

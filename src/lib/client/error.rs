@@ -342,7 +342,8 @@ impl ClientError {
         if in_doubt && self.is_retriable() { ClientError::Unsure(Box::new(self)) } else { self }
     }
 
-    fn reason(&self) -> &ClientError {
+    /// Returns the error without [`ClientError::Unsure`].
+    pub(super) fn reason(&self) -> &ClientError {
         if let ClientError::Unsure(reason) = self { reason } else { self }
     }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::error::ClientError;
 use crate::protocol::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
 use crate::protocol::error::ErrorCode;
 use crate::types::{
@@ -146,6 +147,28 @@ impl Cluster {
     /// Returns whether the topic is known to have been recreated since it had the id `then`.
     pub fn is_recreated(&self, topic: &TopicName, then: Option<TopicId>) -> bool {
         then.zip(self.topic_id(topic)).is_some_and(|(then, now)| then != now)
+    }
+
+    /// Returns a topic if it has at least `partitions_min` partitions, and those from index
+    /// `partitions_min - 1` on have leaders. The error is retriable if waiting can help.
+    pub(super) fn ready_topic(
+        &self,
+        name: &TopicName,
+        partitions_min: usize,
+    ) -> Result<&TopicInfo, ClientError> {
+        let is_ready = |topic: &&TopicInfo| {
+            let mut new = topic.partitions.iter().skip(partitions_min.saturating_sub(1));
+            topic.partitions.len() >= partitions_min
+                && new.all(|partition| !partition.is_leaderless())
+        };
+        self.topics.get(name).filter(is_ready).ok_or_else(|| {
+            // Permission to create a topic does not imply permission to describe it.
+            let code = match self.failed.get(name.as_str()) {
+                Some(ErrorCode::TopicAuthorizationFailed) => ErrorCode::TopicAuthorizationFailed,
+                Some(_) | None => ErrorCode::LeaderNotAvailable,
+            };
+            ClientError::broker(format!("topic '{name}'"), code, None)
+        })
     }
 
     /// Sets a partition's leader if `epoch` is newer than the known one, and returns whether it

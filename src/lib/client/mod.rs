@@ -169,9 +169,9 @@ pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, BrokerErrors, ClusterInfo, CommittedOffset,
     ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym, CreatedTopic,
     CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata,
-    ListedOffset, LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember,
-    QuotaOwner, Reassignment, ScramCredential, ShareOffset, TransactionFilter, TransactionInfo,
-    TransactionListing,
+    ListedOffset, LogDirInfo, NewPartitions, NewTopic, OffsetSpec, PartitionSize, QuorumInfo,
+    QuorumMember, QuotaOwner, Reassignment, ScramCredential, ShareOffset, TransactionFilter,
+    TransactionInfo, TransactionListing,
 };
 pub(crate) use concurrent::{concurrently, try_concurrently};
 pub use config::{
@@ -257,6 +257,9 @@ struct Shared {
     unresponsive: Mutex<BTreeSet<Endpoint>>,
     /// Requests to any broker start at this index, modulo the number of brokers.
     rotation: AtomicUsize,
+    /// Counts the requests in which the controller accepted a change. Concurrent admin calls share
+    /// a quota, so each takes the others' success as progress.
+    accepted_changes: AtomicUsize,
     /// The shortest time that opening and authenticating a connection has taken.
     fastest_connect: Mutex<Option<Duration>>,
     /// The addresses that the client has connected to, the bootstrap address first.
@@ -297,6 +300,7 @@ impl Client {
             coordinators: Mutex::default(),
             unresponsive: Mutex::default(),
             rotation: AtomicUsize::new(0),
+            accepted_changes: AtomicUsize::new(0),
             fastest_connect: Mutex::default(),
             reached: Mutex::default(),
         };
@@ -409,26 +413,7 @@ impl Client {
         let names = &names;
         self.retry("Metadata", async || {
             let response = self.fetch_metadata(Topics::Named(names), false).await?;
-            let is_ready = |topic: &&TopicInfo| {
-                let mut new = topic.partitions.iter().skip(partitions_min.saturating_sub(1));
-                topic.partitions.len() >= partitions_min
-                    && new.all(|partition| !partition.is_leaderless())
-            };
-            let ready = response.topics.get(name).filter(is_ready).cloned();
-            // Permission to create a topic does not imply permission to describe it, and retrying
-            // cannot help.
-            let denied = response
-                .failed
-                .get(name.as_str())
-                .copied()
-                .filter(|code| *code == ErrorCode::TopicAuthorizationFailed);
-            ready.ok_or_else(|| {
-                ClientError::broker(
-                    format!("topic '{name}'"),
-                    denied.unwrap_or(ErrorCode::LeaderNotAvailable),
-                    None,
-                )
-            })
+            response.ready_topic(name, partitions_min).cloned()
         })
         .await
     }

@@ -33,6 +33,8 @@ pub(crate) enum ConnectionClass {
     /// Produce, and the InitProducerId request that precedes it.
     Produce,
     Fetch,
+    /// Requests that create or delete partitions. Their quota can mute a connection for minutes.
+    Mutation,
     /// Liveness probes, which must not wait behind a request that needs a missing controller.
     Probe,
 }
@@ -203,6 +205,16 @@ impl Client {
             Some(slot.0.try_lock().ok()?.connection.as_ref()?.throttled())
         };
         lock(&self.shared.slots).values().filter_map(throttled).max().unwrap_or_default()
+    }
+
+    /// Returns for how long a broker still throttles a connection of this class.
+    pub(super) fn throttle_left(&self, class: ConnectionClass) -> Duration {
+        let left = |slot: &Arc<ConnectionSlot>| {
+            Some(slot.0.try_lock().ok()?.connection.as_ref()?.throttle_left())
+        };
+        let slots = lock(&self.shared.slots);
+        let of_class = slots.iter().filter(|(key, _)| key.1 == class);
+        of_class.filter_map(|(_, slot)| left(slot)).max().unwrap_or_default()
     }
 }
 

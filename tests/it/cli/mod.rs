@@ -1,5 +1,6 @@
 //! The client subcommands of `klog`.
 
+mod apply;
 mod avro_files;
 mod browse;
 mod consume;
@@ -39,6 +40,7 @@ mod shipping_crashes;
 mod slow_reader;
 mod stale_leaders;
 mod terminal;
+mod throttling;
 mod time_range;
 mod top;
 mod topic;

@@ -175,6 +175,19 @@ impl ProxiedNode {
         self.mocks.lock().unwrap().push((R::KEY, usize::MAX, Box::new(response)));
     }
 
+    /// Sends a summary of each further request of type `R` to the receiver, and forwards it.
+    pub fn record<R: Request, T: Send + 'static>(
+        &self,
+        summary: impl Fn(R) -> T + Send + 'static,
+    ) -> mpsc::Receiver<T> {
+        let (sender, receiver) = mpsc::channel();
+        self.mock_with(move |request: R| {
+            sender.send(summary(request)).unwrap_or_default();
+            None
+        });
+        receiver
+    }
+
     /// Rejects every further Produce request with `NOT_ENOUGH_REPLICAS` for partition 0. The
     /// receiver gets a message per rejection.
     pub fn reject_produce(&self) -> mpsc::Receiver<()> {

@@ -61,7 +61,9 @@ pub(super) fn normalize(
             if let Some(flag) =
                 value_flags(root, command).find(|flag| flag.get_long() == Some(long))
             {
-                if attached.is_none() && !flag.is_require_equals_set() {
+                let is_optional = flag.get_num_args().is_some_and(|range| range.min_values() == 0);
+                let is_bare = flag.is_require_equals_set() || (is_optional && name.is_none());
+                if attached.is_none() && !is_bare {
                     expects_value = Some(flag);
                 }
                 remember_property(&mut properties, flag, attached, words.peek());

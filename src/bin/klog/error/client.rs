@@ -180,6 +180,11 @@ fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
             "the topic uses a message format older than Kafka 0.11, or the service accepts only \
              plain batches: use -X enable.idempotence=false and omit -z",
         ),
+        (
+            ErrorCode::ThrottlingQuotaExceeded,
+            "other clients may use up the same controller_mutation_rate (see 'klog quota list'); \
+             to wait longer, raise -X default.api.timeout.ms",
+        ),
         (ErrorCode::RequestTimedOut, "the change may still be applied: check before retrying"),
         (ErrorCode::CoordinatorNotAvailable, COORDINATOR),
         (ErrorCode::CoordinatorLoadInProgress, COORDINATOR),

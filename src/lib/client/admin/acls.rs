@@ -1,11 +1,14 @@
 //! Admin calls for ACLs.
 
+use super::batch::{Change, Results};
 use super::{Admin, ClientError, ItemResults, not_controller_in};
-use crate::client::{Effect, Target};
+use crate::client::Target;
 use crate::protocol::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
-use crate::protocol::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
+use crate::protocol::api::k30_create_acls::{
+    CreateAclsRequest, CreateAclsResponse, RequestCreation,
+};
 use crate::protocol::api::k31_delete_acls::{
-    DeleteAclsRequest, RequestFilter, ResponseFilterResult,
+    DeleteAclsRequest, DeleteAclsResponse, RequestFilter, ResponseFilterResult,
 };
 use crate::security::{
     Acl, AclEntry, AclOperation, PatternFilter, PatternType, Permission, ResourceKind,
@@ -13,6 +16,10 @@ use crate::security::{
 
 /// The filter value that matches any resource type, operation or permission.
 const ANY: i8 = 1;
+
+struct Creation(Acl);
+
+struct Deletion(Acl);
 
 impl Admin {
     /// Returns all ACLs, sorted.
@@ -41,7 +48,25 @@ impl Admin {
 
     /// Creates ACLs. Creating one that already exists succeeds.
     pub async fn create_acls(&self, acls: &[Acl]) -> Result<ItemResults<Acl, ()>, ClientError> {
-        let creation = |acl: &Acl| RequestCreation {
+        let creations: Vec<Creation> = acls.iter().cloned().map(Creation).collect();
+        let outcomes = self.send_changes(&creations, false).await?;
+        Ok(acls.iter().cloned().zip(outcomes.into_iter().map(|it| it.result)).collect())
+    }
+
+    /// Deletes the ACLs that match these exactly.
+    pub async fn delete_acls(&self, acls: &[Acl]) -> Result<ItemResults<Acl, ()>, ClientError> {
+        let deletions: Vec<Deletion> = acls.iter().cloned().map(Deletion).collect();
+        let outcomes = self.send_changes(&deletions, false).await?;
+        Ok(acls.iter().cloned().zip(outcomes.into_iter().map(|it| it.result)).collect())
+    }
+}
+
+impl Change for Creation {
+    type Request = CreateAclsRequest;
+    type Output = ();
+
+    fn request(batch: &[&Self], _: i32, _: bool) -> CreateAclsRequest {
+        let creation = |Creation(acl): &Creation| RequestCreation {
             resource_type: acl.kind.number(),
             resource_name: acl.name.clone(),
             resource_pattern_type: acl.pattern.number(),
@@ -50,21 +75,25 @@ impl Admin {
             operation: acl.rule.operation.number(),
             permission_type: acl.rule.permission.number(),
         };
-        let request = CreateAclsRequest { creations: acls.iter().map(creation).collect() };
-        let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
-        let response = request
-            .retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code)))
-            .send()
-            .await?;
-        Ok(outcomes(
-            acls,
-            response.results.into_iter().map(|result| (result.error_code, result.error_message)),
-        ))
+        CreateAclsRequest { creations: batch.iter().copied().map(creation).collect() }
     }
 
-    /// Deletes the ACLs that match these exactly.
-    pub async fn delete_acls(&self, acls: &[Acl]) -> Result<ItemResults<Acl, ()>, ClientError> {
-        let filter = |acl: &Acl| RequestFilter {
+    fn error_code(response: &CreateAclsResponse) -> i16 {
+        not_controller_in(response.results.iter().map(|result| result.error_code))
+    }
+
+    fn results(batch: &[&Self], response: CreateAclsResponse) -> Results<()> {
+        let results = response.results.into_iter();
+        by_position(batch.len(), results.map(|result| (result.error_code, result.error_message)))
+    }
+}
+
+impl Change for Deletion {
+    type Request = DeleteAclsRequest;
+    type Output = ();
+
+    fn request(batch: &[&Self], _: i32, _: bool) -> DeleteAclsRequest {
+        let filter = |Deletion(acl): &Deletion| RequestFilter {
             resource_type_filter: acl.kind.number(),
             resource_name_filter: Some(acl.name.clone()),
             pattern_type_filter: acl.pattern.number(),
@@ -73,31 +102,32 @@ impl Admin {
             operation: acl.rule.operation.number(),
             permission_type: acl.rule.permission.number(),
         };
-        let request = DeleteAclsRequest { filters: acls.iter().map(filter).collect() };
-        let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
-        let response = request
-            .retry(|r| not_controller_in(r.filter_results.iter().map(|result| result.error_code)))
-            .send()
-            .await?;
+        DeleteAclsRequest { filters: batch.iter().copied().map(filter).collect() }
+    }
+
+    fn error_code(response: &DeleteAclsResponse) -> i16 {
+        not_controller_in(response.filter_results.iter().map(|result| result.error_code))
+    }
+
+    fn results(batch: &[&Self], response: DeleteAclsResponse) -> Results<()> {
         let outcome = |result: ResponseFilterResult| {
             let failed = result.matching_acls.into_iter().find(|acl| acl.error_code != 0);
             failed.map_or((result.error_code, result.error_message), |acl| {
                 (acl.error_code, acl.error_message)
             })
         };
-        Ok(outcomes(acls, response.filter_results.into_iter().map(outcome)))
+        by_position(batch.len(), response.filter_results.into_iter().map(outcome))
     }
 }
 
-/// Pairs each ACL with the code and message at the same position of the response.
-fn outcomes(
-    acls: &[Acl],
+/// Checks the first `count` codes and messages of a response.
+fn by_position(
+    count: usize,
     mut results: impl Iterator<Item = (i16, Option<String>)>,
-) -> ItemResults<Acl, ()> {
-    let mut checked = Vec::with_capacity(acls.len());
-    for acl in acls {
-        let result = results.next();
-        checked.push((acl.clone(), ClientError::check_item(|| "ACL".to_owned(), result)));
+) -> Results<()> {
+    let mut checked = Vec::with_capacity(count);
+    for _ in 0..count {
+        checked.push(ClientError::check_item(|| "ACL".to_owned(), results.next()));
     }
     checked
 }

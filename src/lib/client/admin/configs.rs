@@ -1,15 +1,25 @@
 //! Admin calls for the configs of topics, brokers and groups.
 
+use std::collections::BTreeMap;
+
+use super::batch::{Change, Results};
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
-use crate::client::Target;
+use crate::client::{Target, try_concurrently};
 use crate::protocol::api::k32_describe_configs::{
-    DescribeConfigsRequest, RequestResource, ResponseConfig,
+    DescribeConfigsRequest, RequestResource, ResponseConfig, ResponseResult,
 };
 use crate::protocol::api::k44_incremental_alter_configs::{
-    IncrementalAlterConfigsRequest, RequestConfig as AlterOnWire, RequestResource as AlterResource,
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, RequestConfig as AlterOnWire,
+    RequestResource as AlterResource,
 };
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, OrderBy as _};
+use crate::types::{BrokerId, CollectMap as _, OrderBy as _};
+
+/// The number of topics in one DescribeConfigs request. Each adds about 3 KB to the response.
+const DESCRIBED_TOPICS_MAX: usize = 200;
+
+/// A resource and the changes of its configs, which are atomic.
+type ResourceChanges = (ConfigResource, Vec<AlterConfig>);
 
 /// The type of a config resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -170,51 +180,39 @@ impl Admin {
         resources: &[ConfigResource],
         documentation: bool,
     ) -> Result<ItemResults<ConfigResource, Vec<ConfigEntry>>, ClientError> {
+        let are_topics = resources.iter().all(|resource| resource.kind == ConfigKind::Topic);
         let requests: Vec<_> = resources
-            .iter()
-            .map(|resource| self.describe_resource(resource, documentation))
+            .chunks(if are_topics { DESCRIBED_TOPICS_MAX } else { 1 })
+            .map(|batch| self.describe_batch(batch, documentation))
             .collect();
-        let described = crate::client::try_concurrently(requests).await?;
-        Ok(resources.iter().cloned().zip(described).collect())
+        let described = try_concurrently(requests).await?;
+        Ok(resources.iter().cloned().zip(described.into_iter().flatten()).collect())
     }
 
-    async fn describe_resource(
+    /// Describes one resource, or several topics.
+    async fn describe_batch(
         &self,
-        resource: &ConfigResource,
+        resources: &[ConfigResource],
         documentation: bool,
-    ) -> Result<Result<Vec<ConfigEntry>, ClientError>, ClientError> {
+    ) -> Result<Results<Vec<ConfigEntry>>, ClientError> {
         let request = DescribeConfigsRequest {
-            resources: vec![RequestResource {
-                resource_type: resource.kind.to_wire(),
-                resource_name: resource.name.clone(),
-                configuration_keys: None,
-            }],
+            resources: resources.iter().map(resource_to_wire).collect(),
             include_synonyms: true,
             include_documentation: documentation,
         };
 
         // The response has no top-level error code, so only network errors are retried.
-        let target = resource.owner().map_or(Target::Any, Target::Broker);
+        let owner = resources.first().and_then(ConfigResource::owner);
+        let target = owner.map_or(Target::Any, Target::Broker);
         let result = self.client.request(target, &request).retry(|_| 0).send().await;
-        let response = match result {
+        match result {
+            Ok(response) => Ok(described(resources, response.results)),
             // Other brokers may still respond, and many callers can do without configs.
-            Err(error) if resource.owner().is_some() || error.is_unsupported() => {
-                return Ok(Err(error));
+            Err(error) if owner.is_some() || error.is_unsupported() => {
+                Ok(resources.iter().map(|_| Err(error.duplicate())).collect())
             }
-            response => response?,
-        };
-
-        let Some(result) = response.results.into_iter().next() else {
-            let code = ErrorCode::UnknownServerError;
-            return Ok(Err(ClientError::broker(resource.subject(), code, None)));
-        };
-        let checked =
-            ClientError::check(|| resource.subject(), result.error_code, result.error_message);
-        Ok(checked.map(|()| {
-            let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
-            entries.order_by(|a, b| a.name.cmp(&b.name));
-            entries
-        }))
+            Err(error) => Err(error),
+        }
     }
 
     /// Like [`Admin::describe_configs`], for a single resource.
@@ -223,7 +221,7 @@ impl Admin {
         resource: ConfigResource,
         documentation: bool,
     ) -> Result<Vec<ConfigEntry>, ClientError> {
-        self.describe_resource(&resource, documentation).await?
+        self.describe_batch(&[resource], documentation).await?.remove(0)
     }
 
     /// Like [`Admin::configs_of`], but returns `None` on any error or timeout (see
@@ -252,27 +250,29 @@ impl Admin {
         changes: &[AlterConfig],
         validate_only: bool,
     ) -> Result<(), ClientError> {
-        let request = IncrementalAlterConfigsRequest {
-            resources: vec![AlterResource {
-                resource_type: resource.kind.to_wire(),
-                resource_name: resource.name.clone(),
-                configs: changes.iter().map(alter_to_wire).collect(),
-            }],
-            validate_only,
+        let change = (resource.clone(), changes.to_vec());
+        let Some(broker) = resource.owner() else {
+            return self.send_changes(&[change], validate_only).await?.remove(0).result;
         };
-        let request = match resource.owner() {
-            Some(broker) => self.client.request(Target::Broker(broker), &request).retry(|_| 0),
-            None => self
-                .client
-                .request(Target::Controller, &request)
-                .retry(|r| not_controller_in(r.responses.iter().map(|it| it.error_code))),
-        };
+        let request = ResourceChanges::request(&[&change], self.timeout_ms(), validate_only);
+        let request = self.client.request(Target::Broker(broker), &request).retry(|_| 0);
         let response = request.effect(write_unless(validate_only)).send().await?;
-        let result = response.responses.into_iter().next();
-        ClientError::check_item(
-            || resource.subject(),
-            result.map(|result| (result.error_code, result.error_message)),
-        )
+        ResourceChanges::results(&[&change], response).remove(0)
+    }
+
+    /// Like [`Admin::alter_configs`], for several topics. The changes of each topic are atomic.
+    pub async fn alter_topic_configs(
+        &self,
+        topics: Vec<(String, Vec<AlterConfig>)>,
+        validate_only: bool,
+    ) -> Result<ItemResults<String, ()>, ClientError> {
+        let mut changes = Vec::with_capacity(topics.len());
+        for (name, configs) in topics {
+            changes.push((ConfigResource { kind: ConfigKind::Topic, name }, configs));
+        }
+        let outcomes = self.send_changes(&changes, validate_only).await?;
+        let names = changes.into_iter().map(|(resource, _)| resource.name);
+        Ok(names.zip(outcomes.into_iter().map(|outcome| outcome.result)).collect())
     }
 
     /// Returns a group's configs, sorted by name. They exist independently of the group.
@@ -289,6 +289,83 @@ impl Admin {
     ) -> Result<(), ClientError> {
         self.alter_configs(&ConfigResource::group(group), changes, validate_only).await
     }
+}
+
+impl Change for ResourceChanges {
+    type Request = IncrementalAlterConfigsRequest;
+    type Output = ();
+
+    fn weight(&self) -> usize {
+        1 + self.1.len()
+    }
+
+    fn request(batch: &[&Self], _: i32, validate_only: bool) -> IncrementalAlterConfigsRequest {
+        let to_wire = |(resource, changes): &ResourceChanges| AlterResource {
+            resource_type: resource.kind.to_wire(),
+            resource_name: resource.name.clone(),
+            configs: changes.iter().map(alter_to_wire).collect(),
+        };
+        let resources = batch.iter().copied().map(to_wire).collect();
+        IncrementalAlterConfigsRequest { resources, validate_only }
+    }
+
+    fn error_code(response: &IncrementalAlterConfigsResponse) -> i16 {
+        not_controller_in(response.responses.iter().map(|result| result.error_code))
+    }
+
+    /// The resources of a batch have one type, so their names identify them.
+    fn results(batch: &[&Self], response: IncrementalAlterConfigsResponse) -> Results<()> {
+        let results = response.responses.iter();
+        let by_name = results.map(|it| (it.resource_name.as_str(), it)).collect_map();
+        let result = |(resource, _): &ResourceChanges| {
+            let result = by_name.get(resource.name.as_str());
+            let result = result.map(|result| (result.error_code, result.error_message.clone()));
+            ClientError::check_item(|| resource.subject(), result)
+        };
+        batch.iter().copied().map(result).collect()
+    }
+}
+
+fn resource_to_wire(resource: &ConfigResource) -> RequestResource {
+    RequestResource {
+        resource_type: resource.kind.to_wire(),
+        resource_name: resource.name.clone(),
+        configuration_keys: None,
+    }
+}
+
+/// Returns the configs of each resource. Brokers reorder the results, and merge those of a repeated
+/// resource.
+fn described(
+    resources: &[ConfigResource],
+    results: Vec<ResponseResult>,
+) -> Results<Vec<ConfigEntry>> {
+    let mut by_name = BTreeMap::new();
+    for result in results {
+        let name = if let [only] = resources { only.name.clone() } else { result.resource_name };
+        by_name.insert(name, (result.error_code, result.error_message, result.configs));
+    }
+
+    let mut described: Results<Vec<ConfigEntry>> = Vec::with_capacity(resources.len());
+    for resource in resources {
+        let Some((code, message, configs)) = by_name.remove(&resource.name) else {
+            let earlier = resources.iter().zip(&described).find(|(other, _)| *other == resource);
+            let repeated = match earlier {
+                Some((_, result)) => result.as_ref().cloned().map_err(ClientError::duplicate),
+                None => Err(ClientError::broker(
+                    resource.subject(),
+                    ErrorCode::UnknownServerError,
+                    None,
+                )),
+            };
+            described.push(repeated);
+            continue;
+        };
+        let mut entries: Vec<ConfigEntry> = configs.into_iter().map(entry).collect();
+        entries.order_by(|a, b| a.name.cmp(&b.name));
+        described.push(ClientError::check(|| resource.subject(), code, message).map(|()| entries));
+    }
+    described
 }
 
 fn entry(config: ResponseConfig) -> ConfigEntry {

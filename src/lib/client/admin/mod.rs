@@ -2,6 +2,7 @@
 
 mod access;
 mod acls;
+mod batch;
 mod cluster;
 mod committed_offset;
 mod configs;
@@ -32,7 +33,7 @@ pub use offsets::{ListedOffset, OffsetSpec};
 pub use quorum::{Feature, QuorumInfo, QuorumMember};
 pub use reassign::Reassignment;
 pub use share_groups::ShareOffset;
-pub use topics::{CreatedTopic, NewTopic};
+pub use topics::{CreatedTopic, NewPartitions, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 
 use std::collections::BTreeMap;
@@ -48,6 +49,9 @@ use crate::types::{PartitionIndex, TopicName, TopicPartition};
 ///
 /// Methods that take several items return a result for each, so one failure does not affect the
 /// others. Check both the outer result and the per-item results.
+///
+/// Changes of many topics are split into several requests. Items that a quota throttles (KIP-599)
+/// are retried after the throttle time, until none has succeeded for `default.api.timeout.ms`.
 ///
 /// # Examples
 ///

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use super::batch::{Change, Results};
 use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic};
-use crate::client::{Cluster, Effect, Target, Topics};
+use crate::client::{Cluster, Target, Topics};
 use crate::protocol::api::k45_alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, RequestPartition as MovePartition,
-    RequestTopic as MoveTopic,
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+    RequestPartition as MovePartition, RequestTopic as MoveTopic,
 };
 use crate::protocol::api::k46_list_partition_reassignments::{
     ListPartitionReassignmentsRequest, RequestTopic as ListTopic, ResponsePartition,
@@ -81,50 +82,9 @@ impl Admin {
         &self,
         targets: &[(TopicPartition, Option<Vec<BrokerId>>)],
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
-        let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|id| id.get()).collect();
-        let partition = |(partition_index, brokers): (i32, Option<Vec<BrokerId>>)| MovePartition {
-            partition_index,
-            replicas: brokers.map(ids),
-        };
-        let topics = by_topic(targets).into_iter();
-        let request = AlterPartitionReassignmentsRequest {
-            timeout_ms: self.timeout_ms(),
-            topics: topics
-                .map(|(name, partitions)| MoveTopic {
-                    name,
-                    partitions: partitions.into_iter().map(partition).collect(),
-                })
-                .collect(),
-            ..AlterPartitionReassignmentsRequest::default()
-        };
-        let response = self
-            .client
-            .request(Target::Controller, &request)
-            .retry(|r| r.error_code)
-            .effect(Effect::Write)
-            .send()
-            .await?;
-        ClientError::check(
-            || "AlterPartitionReassignments".to_owned(),
-            response.error_code,
-            response.error_message,
-        )?;
-
-        let mut results = BTreeMap::new();
-        for topic in response.responses {
-            for partition in topic.partitions {
-                results.insert(
-                    (topic.name.clone(), partition.partition_index),
-                    (partition.error_code, partition.error_message),
-                );
-            }
-        }
-        let mut checked = Vec::with_capacity(targets.len());
-        for (tp, _) in targets {
-            let result = results.remove(&(tp.topic.as_str().to_owned(), tp.partition.get()));
-            checked.push((tp.clone(), ClientError::check_item(|| tp.to_string(), result)));
-        }
-        Ok(checked)
+        let outcomes = self.send_changes(targets, false).await?;
+        let tps = targets.iter().map(|(tp, _)| tp.clone());
+        Ok(tps.zip(outcomes.into_iter().map(|outcome| outcome.result)).collect())
     }
 
     /// Lists the ongoing reassignments of `partitions`, or of all partitions if it is `None`.
@@ -156,6 +116,54 @@ impl Admin {
         }
         ongoing.order_by(|a, b| a.tp.cmp(&b.tp));
         Ok(ongoing)
+    }
+}
+
+impl Change for (TopicPartition, Option<Vec<BrokerId>>) {
+    type Request = AlterPartitionReassignmentsRequest;
+    type Output = ();
+
+    fn request(batch: &[&Self], timeout_ms: i32, _: bool) -> AlterPartitionReassignmentsRequest {
+        let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|id| id.get()).collect();
+        let partition = |(partition_index, brokers): (i32, Option<Vec<BrokerId>>)| MovePartition {
+            partition_index,
+            replicas: brokers.map(ids),
+        };
+        let topics = by_topic(&Vec::from_iter(batch.iter().copied().cloned())).into_iter();
+        AlterPartitionReassignmentsRequest {
+            timeout_ms,
+            topics: topics
+                .map(|(name, partitions)| MoveTopic {
+                    name,
+                    partitions: partitions.into_iter().map(partition).collect(),
+                })
+                .collect(),
+            ..AlterPartitionReassignmentsRequest::default()
+        }
+    }
+
+    fn error_code(response: &AlterPartitionReassignmentsResponse) -> i16 {
+        response.error_code
+    }
+
+    fn results(batch: &[&Self], response: AlterPartitionReassignmentsResponse) -> Results<()> {
+        let mut by_partition = BTreeMap::new();
+        for topic in &response.responses {
+            for partition in &topic.partitions {
+                by_partition.insert((topic.name.as_str(), partition.partition_index), partition);
+            }
+        }
+        let mut results = Vec::with_capacity(batch.len());
+        for (tp, _) in batch.iter().copied() {
+            let result = match response.error_code {
+                0 => by_partition
+                    .get(&(tp.topic.as_str(), tp.partition.get()))
+                    .map(|result| (result.error_code, result.error_message.clone())),
+                code => Some((code, response.error_message.clone())),
+            };
+            results.push(ClientError::check_item(|| tp.to_string(), result));
+        }
+        results
     }
 }
 

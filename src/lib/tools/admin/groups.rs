@@ -14,6 +14,8 @@ use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 /// The state that brokers report for a group that does not exist.
 pub const DEAD: &str = "Dead";
 
+type Commits = BTreeMap<TopicPartition, CommittedOffset>;
+
 /// A group's members and offsets.
 #[derive(Clone, Debug)]
 pub struct GroupState {
@@ -108,32 +110,46 @@ impl GroupState {
 
     /// Returns the total lag.
     pub fn total_lag(&self, lags: &LagSnapshot) -> TotalLag {
-        let total = lags.total(&self.info.members, &self.committed);
-        let exact = || {
-            self.committed.keys().filter_map(|tp| self.lag(tp, lags)).reduce(i64::saturating_add)
-        };
-        TotalLag { counted: total.counted.and_then(|_| exact()), ..total }
+        self.exact(lags.total(&self.info.members, &self.committed), &self.committed, lags)
+    }
+
+    /// Replaces the sum in `total` with that of [`Self::lag`] in the partitions of `committed`.
+    fn exact(&self, total: TotalLag, committed: &Commits, lags: &LagSnapshot) -> TotalLag {
+        let sum =
+            || committed.keys().filter_map(|tp| self.lag(tp, lags)).reduce(i64::saturating_add);
+        TotalLag { counted: total.counted.and_then(|_| sum()), ..total }
     }
 
     /// Returns the lag in each topic of [`Self::partitions`].
     pub fn topic_lags(&self, lags: &LagSnapshot) -> Vec<(TopicName, TotalLag)> {
-        let mut topics: Vec<TopicName> = self.partitions().into_iter().map(|tp| tp.topic).collect();
-        topics.dedup();
-        topics
-            .into_iter()
-            .map(|topic| (topic.clone(), self.limited_to(&[topic]).total_lag(lags)))
-            .collect()
+        let mut topics: BTreeMap<&TopicName, (BTreeSet<&TopicPartition>, Commits)> =
+            BTreeMap::new();
+        for tp in self.share.keys() {
+            topics.entry(&tp.topic).or_default();
+        }
+        for tp in self.info.members.iter().flat_map(|member| &member.assigned) {
+            topics.entry(&tp.topic).or_default().0.insert(tp);
+        }
+        for (tp, at) in &self.committed {
+            topics.entry(&tp.topic).or_default().1.insert(tp.clone(), at.clone());
+        }
+
+        let mut topic_lags = Vec::with_capacity(topics.len());
+        for (topic, (assigned, committed)) in topics {
+            let total = lags.total_of(assigned, &committed);
+            topic_lags.push((topic.clone(), self.exact(total, &committed, lags)));
+        }
+        topic_lags
     }
 
     /// Returns the group without its offsets and assignments in other topics.
-    fn limited_to(&self, topics: &[TopicName]) -> GroupState {
-        let mut group = self.clone();
-        group.committed.retain(|tp, _| topics.contains(&tp.topic));
-        group.share.retain(|tp, _| topics.contains(&tp.topic));
-        for member in &mut group.info.members {
+    fn limited_to(mut self, topics: &BTreeSet<&TopicName>) -> GroupState {
+        self.committed.retain(|tp, _| topics.contains(&tp.topic));
+        self.share.retain(|tp, _| topics.contains(&tp.topic));
+        for member in &mut self.info.members {
             member.assigned.retain(|tp| topics.contains(&tp.topic));
         }
-        group
+        self
     }
 
     /// A share group completes records out of order, so only the broker knows its exact lag.
@@ -215,10 +231,11 @@ pub async fn readers(
 
     let mut names: Vec<String> = listed.into_iter().map(|listing| listing.group).collect();
     names.sort();
+    let topics = BTreeSet::from_iter(topics);
     let mut groups = Vec::new();
     for (name, group) in describe(&admin, &names).await {
         match group {
-            Ok(group) => groups.push(group.limited_to(topics)),
+            Ok(group) => groups.push(group.limited_to(&topics)),
             Err(error) => {
                 is_complete = false;
                 reporter.warn(&format!("cannot tell which topics group '{name}' reads: {error}"));
@@ -229,21 +246,15 @@ pub async fn readers(
     let lags = fetch_lags(client, &Vec::from_iter(&groups), reporter).await?;
     let mut readers = Vec::new();
     for group in &groups {
-        let topic_lags = group.topic_lags(&lags);
-        for topic in topics {
-            let is_subscribed = group
-                .info
-                .members
-                .iter()
-                .any(|member| member.topics.iter().any(|name| name == topic.as_str()));
-            let lag = topic_lags
-                .iter()
-                .find(|(name, _)| name == topic)
-                .map(|(_, lag)| *lag)
-                .or(is_subscribed.then(TotalLag::default));
-            if let Some(lag) = lag {
-                readers.push(TopicReader { topic: topic.clone(), info: group.info.clone(), lag });
+        let mut topic_lags = group.topic_lags(&lags).into_iter().collect_map();
+        let subscribed = group.info.members.iter().flat_map(|member| &member.topics);
+        for topic in subscribed.filter_map(|name| TopicName::new(name).ok()) {
+            if topics.contains(&topic) {
+                topic_lags.entry(topic).or_default();
             }
+        }
+        for (topic, lag) in topic_lags {
+            readers.push(TopicReader { topic, info: group.info.clone(), lag });
         }
     }
     readers.sort_by(|a, b| a.topic.cmp(&b.topic));

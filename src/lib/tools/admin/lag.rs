@@ -140,6 +140,15 @@ impl LagSnapshot {
         members: &[GroupMember],
         committed: &BTreeMap<TopicPartition, CommittedOffset>,
     ) -> TotalLag {
+        self.total_of(members.iter().flat_map(|member| &member.assigned).collect(), committed)
+    }
+
+    /// Like [`Self::total`], with the partitions that the members `own`.
+    pub(super) fn total_of<'a>(
+        &'a self,
+        mut own: BTreeSet<&'a TopicPartition>,
+        committed: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> TotalLag {
         let existing = committed
             .iter()
             .filter(|(tp, _)| self.ends.of(tp).is_some() || self.unavailable.contains(tp));
@@ -148,7 +157,6 @@ impl LagSnapshot {
         let mut total = TotalLag { is_partial: lags.is_none(), ..TotalLag::default() };
         total.counted = lags.and_then(|lags| lags.into_iter().reduce(i64::saturating_add));
 
-        let mut own = BTreeSet::from_iter(members.iter().flat_map(|member| &member.assigned));
         // A group that is empty or rebalancing will be assigned all partitions of its topics.
         if own.is_empty() {
             let topics = BTreeSet::from_iter(committed.keys().map(|tp| &tp.topic));

@@ -8,6 +8,7 @@ pub mod lag;
 pub mod lag_age;
 pub mod listeners;
 pub mod marker_lag;
+pub mod owned_topics;
 pub mod reassignment;
 pub mod reset;
 pub mod retention;

@@ -18,57 +18,69 @@ pub struct ReplicaChange {
     pub to: Vec<BrokerId>,
 }
 
-/// Plans `count` replicas for every partition of a topic, on any live brokers. It adds none to
-/// those that are `cordoned`.
-pub fn plan_replication_factor(
-    cluster: &Cluster,
-    topic: &TopicInfo,
-    count: usize,
-    cordoned: &BTreeSet<BrokerId>,
-) -> Result<Vec<ReplicaChange>, ToolError> {
-    let partitions: Vec<&PartitionInfo> = topic.partitions.iter().collect();
-    plan(cluster, topic, &partitions, Some(count), &[], cordoned)
+/// Plans the reassignments of several topics. Each plan counts as load for the later ones.
+pub struct Planner<'a> {
+    cluster: &'a Cluster,
+    /// These brokers may keep their replicas but get no new ones.
+    cordoned: &'a BTreeSet<BrokerId>,
+    placement: Placement<'a>,
 }
 
-/// Plans `count` replicas on `brokers` for each partition. `None` keeps the replication factor, and
-/// an empty list allows all live brokers. A `cordoned` broker may keep its replicas but gets no new
-/// ones. The result includes partitions that do not change.
-pub fn plan(
-    cluster: &Cluster,
-    topic: &TopicInfo,
-    partitions: &[&PartitionInfo],
-    count: Option<usize>,
-    brokers: &[BrokerId],
-    cordoned: &BTreeSet<BrokerId>,
-) -> Result<Vec<ReplicaChange>, ToolError> {
-    let allowed = allowed_brokers(cluster, brokers)?;
-    let hosts = cluster.brokers.iter().map(|(id, broker)| Host {
-        id: *id,
-        rack: broker.rack.as_deref(),
-        is_active: true,
-    });
-    let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
-    let mut placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
-    let mut changes = Vec::new();
-    for partition in partitions {
-        let count = count.unwrap_or(partition.replicas.len());
-        let is_usable = |id: &BrokerId| !cordoned.contains(id) || partition.replicas.contains(id);
-        let usable: BTreeSet<BrokerId> = allowed.iter().copied().filter(is_usable).collect();
-        let current = CurrentReplicas {
-            replicas: &partition.replicas,
-            in_sync: &partition.in_sync,
-            leader: partition.leader,
-        };
-        let Some(to) = choose(&mut placement, current, count, &usable) else {
-            return Err(too_few_brokers(topic, count, &allowed, &usable));
-        };
-        changes.push(ReplicaChange {
-            tp: topic.tp(partition),
-            from: partition.replicas.clone(),
-            to,
+impl<'a> Planner<'a> {
+    /// Counts the replicas of all topics in `cluster`.
+    pub fn new(cluster: &'a Cluster, cordoned: &'a BTreeSet<BrokerId>) -> Planner<'a> {
+        let hosts = cluster.brokers.iter().map(|(id, broker)| Host {
+            id: *id,
+            rack: broker.rack.as_deref(),
+            is_active: true,
         });
+        let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
+        let placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
+        Planner { cluster, cordoned, placement }
     }
-    Ok(changes)
+
+    /// Plans `count` replicas for every partition of a topic, on any live brokers.
+    pub fn plan_replication_factor(
+        &mut self,
+        topic: &TopicInfo,
+        count: usize,
+    ) -> Result<Vec<ReplicaChange>, ToolError> {
+        let partitions: Vec<&PartitionInfo> = topic.partitions.iter().collect();
+        self.plan(topic, &partitions, Some(count), &[])
+    }
+
+    /// Plans `count` replicas on `brokers` for each partition. `None` keeps the replication factor,
+    /// and an empty list allows all live brokers. The result includes partitions that do not change.
+    pub fn plan(
+        &mut self,
+        topic: &TopicInfo,
+        partitions: &[&PartitionInfo],
+        count: Option<usize>,
+        brokers: &[BrokerId],
+    ) -> Result<Vec<ReplicaChange>, ToolError> {
+        let allowed = allowed_brokers(self.cluster, brokers)?;
+        let mut changes = Vec::new();
+        for partition in partitions {
+            let count = count.unwrap_or(partition.replicas.len());
+            let is_usable =
+                |id: &BrokerId| !self.cordoned.contains(id) || partition.replicas.contains(id);
+            let usable: BTreeSet<BrokerId> = allowed.iter().copied().filter(is_usable).collect();
+            let current = CurrentReplicas {
+                replicas: &partition.replicas,
+                in_sync: &partition.in_sync,
+                leader: partition.leader,
+            };
+            let Some(to) = choose(&mut self.placement, current, count, &usable) else {
+                return Err(too_few_brokers(topic, count, &allowed, &usable));
+            };
+            changes.push(ReplicaChange {
+                tp: topic.tp(partition),
+                from: partition.replicas.clone(),
+                to,
+            });
+        }
+        Ok(changes)
+    }
 }
 
 /// Returns `brokers`, or all live brokers if it is empty. Fails if one of them is not live.

@@ -1,18 +1,21 @@
 //! `klog topic apply`: compares topics with a YAML file, and applies the differences.
 
+mod perform;
+mod prune;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::sync::Arc;
 
 use anyhow::Context as _;
 use klog::client::{
-    Admin, AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource,
-    ConfigSource, NewTopic, TopicInfo, Topics,
+    AlterConfig, AlterOp, Client, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic,
+    TopicInfo, Topics,
 };
 use klog::cluster::Topic;
+use klog::internal::client::try_concurrently;
 use klog::internal::cluster::declared_topics;
-use klog::internal::config::Scope as ConfigScope;
-use klog::internal::tools::admin::reassignment::{self, ReplicaChange};
+use klog::internal::tools::admin::reassignment::Planner;
 use klog::internal::tools::admin::topic_config::{
     may_retain_less, policy_of, retains_less, values_equal,
 };
@@ -20,12 +23,12 @@ use klog::internal::tools::admin::{retention, state_topics};
 use klog::types::{BrokerId, TopicName, TopicNameError};
 use serde::Serialize;
 
-use super::{delete, replicas};
+use self::prune::PruneScope;
 use crate::args::ConfirmArgs;
 use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{self, Failure};
+use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::{Report, Row, count_of, list_of, or_dash};
 use crate::session::Session;
@@ -79,9 +82,14 @@ struct ApplyArgs {
     file: String,
     /// Delete topics and configs that are not in the file
     ///
-    /// Internal topics and _schemas are kept. No topic is deleted if another change failed.
+    /// With REGEX (repeatable), only among the topics whose whole name matches. The topics of
+    /// brokers, Kafka Connect, Kafka Streams, MirrorMaker, schema registries and klog are kept. No
+    /// topic is deleted if another change failed.
+    #[arg(long, value_name = "REGEX", num_args = 0..=1)]
+    prune: Option<Vec<String>>,
+    /// Only show the differences, and exit with 1 if there are any
     #[arg(long)]
-    prune: bool,
+    check: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -124,10 +132,16 @@ pub fn command() -> Subcommand {
              replication factor, grows a compacted topic, or changes retention or cleanup.policy \
              in a way that deletes records.",
         )
-        .examples(&[(
-            "klog topic apply -f topics.yaml --dry-run",
-            "Show the plan and have the brokers validate it",
-        )])
+        .examples(&[
+            (
+                "klog topic apply -f topics.yaml --dry-run",
+                "Show the plan and have the brokers validate it",
+            ),
+            (
+                "klog topic apply -f topics.yaml --prune 'shop-.*' --check",
+                "Fail if the topics differ, or if the file omits one that starts with shop-",
+            ),
+        ])
         .acls(&[(Resource::Topic, "create alter alter-configs"), (Resource::Cluster, "alter")])
         .topic_acl_note("; --prune also needs 'delete'")
 }
@@ -135,11 +149,11 @@ pub fn command() -> Subcommand {
 fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let path = args.file.as_str();
-    let prune = args.prune;
+    let scope = args.prune.as_deref().map(PruneScope::parse).transpose()?;
     let dry_run = args.confirm.dry_run;
     let declared = read(path)?;
     // An empty file is probably the output of a generator that failed.
-    if prune && declared.is_empty() {
+    if scope.is_some() && declared.is_empty() {
         let failure = Failure::usage("no topics are declared, so --prune would delete every topic");
         return Err(failure.hint("to delete every topic, run: klog topic delete -r '.*'").into());
     }
@@ -159,70 +173,58 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         BTreeSet::new()
     };
 
-    let steps = plan(&declared, &cluster, &cordoned, &configs, prune);
+    let pruned = match scope {
+        Some(scope) => scope.select(&session, &cluster, &declared)?,
+        None => BTreeSet::new(),
+    };
+
+    let steps = plan(&declared, &cluster, &cordoned, &configs, &pruned);
     if steps.is_empty() {
         out.info(format!(
             "no changes: topics already match {}",
             if path == "-" { "stdin" } else { path }
         ));
     }
-    confirm(&session, &cluster, &steps, args.confirm)?;
-    perform_all(&session, steps, dry_run)
-}
-
-/// Performs the steps in order, and prints their results.
-fn perform_all(session: &Session, steps: Vec<Step>, dry_run: bool) -> anyhow::Result<()> {
-    let out = session.out;
-    let mut report = Report::new(out, "steps");
-    let mut has_failed = false;
-    let mut done = Vec::new();
-    for group in by_request(steps) {
-        // The topic that failed may have been meant to replace this one.
-        if let [step @ Step::Delete { topic }] = &group[..]
-            && has_failed
-        {
-            report.fail(
-                step.key(),
-                Failure::failed(
-                    "not_deleted",
-                    format!("topic '{topic}' was not deleted because an earlier step failed"),
-                ),
-            );
-            continue;
-        }
-
-        let outcome = perform(session, &group, dry_run, &mut report);
-        has_failed |= group.iter().any(|step| match step {
-            Step::Delete { .. } => false,
-            step => outcome.is_err() || matches!(step, Step::Impossible { .. }),
-        });
-        for step in &group {
-            match (&outcome, step) {
-                (_, Step::Impossible { topic, reason }) => {
-                    report.fail(
-                        step.key(),
-                        Failure::failed("impossible", format!("topic '{topic}': {reason}")),
-                    );
-                }
-                (Ok(result), _) => report.add(step.row(result)),
-                (Err(error), _) => report.fail(step.key(), crate::error::classify(error)),
-            }
-        }
-        if outcome.is_ok() {
-            done.extend(group);
-        }
+    if args.check {
+        report(out, &steps, perform::impossible(&steps), |_| "differs")?;
+        return if steps.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) };
     }
 
-    note_ineffective(session, &done, out);
+    confirm(&session, &cluster, &configs, &steps, args.confirm)?;
+    let failures = perform::perform(&session, &steps, dry_run);
+    let done = steps.iter().enumerate().filter(|(index, _)| !failures.contains_key(index));
+    note_ineffective(&session, &Vec::from_iter(done.map(|(_, step)| step)), out);
+    report(out, &steps, failures, |step| match (dry_run, step) {
+        (true, _) => "would be done",
+        (false, Step::Replicas { .. }) => "moving",
+        (false, _) => "done",
+    })
+}
+
+/// Prints each step with its failure, or else with its `result`.
+fn report(
+    out: Output,
+    steps: &[Step],
+    mut failures: BTreeMap<usize, Failure>,
+    result: impl Fn(&Step) -> &'static str,
+) -> anyhow::Result<()> {
+    let mut report = Report::new(out, "steps");
+    for (index, step) in steps.iter().enumerate() {
+        match failures.remove(&index) {
+            Some(failure) => report.fail(step.key(), failure),
+            None => report.add(step.row(result(step))),
+        }
+    }
     report.finish()
 }
 
 /// Prints a note for each config that has no effect, once for all topics.
-fn note_ineffective(session: &Session, done: &[Step], out: Output) {
+fn note_ineffective(session: &Session, done: &[&Step], out: Output) {
+    let done = || done.iter().copied();
     // A topic that a dry run would create cannot be described.
     let exists = |step: &&Step| !(out.dry_run && matches!(step, Step::Create(_)));
-    if let Some(step) = done.iter().filter(exists).find(|step| !step.configs().is_empty()) {
-        note_ineffective_topic_configs(session, step.topic(), done.iter().flat_map(Step::configs));
+    if let Some(step) = done().filter(exists).find(|step| !step.configs().is_empty()) {
+        note_ineffective_topic_configs(session, step.topic(), done().flat_map(Step::configs));
     }
 }
 
@@ -244,7 +246,7 @@ pub async fn raise_retention(
     };
 
     let mut remaining = Vec::new();
-    for step in plan(&declared, &cluster, &BTreeSet::new(), &configs, false) {
+    for step in plan(&declared, &cluster, &BTreeSet::new(), &configs, &BTreeSet::new()) {
         match &step {
             // The broker may not know a topic that was just created.
             Step::Create(_) => {}
@@ -300,14 +302,16 @@ async fn configs(
     Ok(configs)
 }
 
-/// Returns the steps in execution order. Deletions come last.
+/// Returns the steps of each declared topic, and then the deletions. What the file omits is removed
+/// from the `pruned` topics.
 fn plan(
     declared: &Declared,
     cluster: &Cluster,
     cordoned: &BTreeSet<BrokerId>,
     configs: &BTreeMap<String, Vec<ConfigEntry>>,
-    prune: bool,
+    pruned: &BTreeSet<TopicName>,
 ) -> Vec<Step> {
+    let mut planner = Planner::new(cluster, cordoned);
     let mut steps = Vec::new();
     for (name, wanted) in declared {
         match cluster.topics.get(name) {
@@ -318,22 +322,14 @@ fn plan(
                     name,
                     wanted,
                     configs.get(name.as_str()).map_or(&[], Vec::as_slice),
-                    prune,
+                    pruned.contains(name),
                 ));
-                steps.extend(replicas_step(cluster, cordoned, topic, wanted));
+                steps.extend(replicas_step(&mut planner, topic, wanted));
             }
         }
     }
-    if prune {
-        // Their users create the topics that hold state, so files rarely declare them.
-        let is_prunable =
-            |topic: &TopicInfo| !topic.internal && state_topics::dependents(&topic.name).is_none();
-        let extra = cluster
-            .topics
-            .values()
-            .filter(|topic| is_prunable(topic) && !declared.contains_key(&topic.name));
-        steps.extend(extra.map(|topic| Step::Delete { topic: topic.name.clone() }));
-    }
+    let extra = pruned.iter().filter(|topic| !declared.contains_key(*topic));
+    steps.extend(extra.map(|topic| Step::Delete { topic: topic.clone() }));
     steps
 }
 
@@ -361,12 +357,7 @@ fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     Some(Step::Impossible { topic, reason: format!("cannot shrink from {current} to {to}") })
 }
 
-fn replicas_step(
-    cluster: &Cluster,
-    cordoned: &BTreeSet<BrokerId>,
-    topic: &TopicInfo,
-    wanted: &Topic,
-) -> Option<Step> {
+fn replicas_step(planner: &mut Planner<'_>, topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
     let to = usize::try_from(wanted.replicas?).ok()?;
     let from = topic
         .partitions
@@ -374,7 +365,7 @@ fn replicas_step(
         .map(|partition| partition.replicas.len())
         .find(|from| *from != to)?;
     let name = topic.name.clone();
-    Some(match reassignment::plan_replication_factor(cluster, topic, to, cordoned) {
+    Some(match planner.plan_replication_factor(topic, to) {
         Ok(_) => Step::Replicas { topic: name, from, to },
         Err(failure) => Step::Impossible { topic: name, reason: failure.message },
     })
@@ -423,48 +414,24 @@ fn config_steps(
     steps
 }
 
-/// Groups the steps by request. The config changes of one topic share a request, which makes them
-/// atomic.
-fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
-    let mut groups: Vec<Vec<Step>> = Vec::new();
-    let config_topic = |step: &Step| match step {
-        Step::Set { topic, .. } | Step::Unset { topic, .. } => Some(topic.clone()),
-        Step::Create(_)
-        | Step::Grow { .. }
-        | Step::Replicas { .. }
-        | Step::Delete { .. }
-        | Step::Impossible { .. } => None,
-    };
-    for step in steps {
-        let topic = config_topic(&step);
-        match groups
-            .last_mut()
-            .filter(|group| topic.is_some() && group.first().and_then(config_topic) == topic)
-        {
-            Some(group) => group.push(step),
-            None => groups.push(vec![step]),
-        }
-    }
-    groups
-}
-
 /// Asks for confirmation if any step removes data, configs or replicas, or grows a compacted topic.
 fn confirm(
     session: &Session,
     cluster: &Cluster,
+    configs: &BTreeMap<String, Vec<ConfigEntry>>,
     steps: &[Step],
     confirm: ConfirmArgs,
 ) -> anyhow::Result<()> {
     let out = session.out;
     let yes = confirm.yes;
-    let mut questions = Vec::new();
-    for step in steps {
-        if let Step::Grow { topic, .. } = step
-            && let Some(topic) = cluster.topics.get(topic)
-        {
-            questions.extend(session.block_on(retention::growth_question(&session.client, topic))?);
-        }
-    }
+    let is_compacted = |name: &&str| {
+        configs.get(*name).is_none_or(|entries| policy_of(entries).contains("compact"))
+    };
+    let grown = steps.iter().filter(|step| matches!(step, Step::Grow { .. })).map(Step::topic);
+    let compacted = grown.filter(is_compacted).filter_map(|name| cluster.topics.get(name));
+    let checks = compacted.map(|topic| retention::growth_question(&session.client, topic));
+    let mut questions =
+        Vec::from_iter(session.block_on(try_concurrently(checks))?.into_iter().flatten());
     questions.extend(removal_questions(steps));
     if questions.is_empty() {
         return Ok(());
@@ -503,103 +470,6 @@ fn removal_questions(steps: &[Step]) -> Vec<String> {
         questions.push(format!("Remove {}?", count_of(unset_count as u64, "config override")));
     }
     questions
-}
-
-/// Sends one request, or validates it in a dry run. Returns the text for the result column.
-fn perform(
-    session: &Session,
-    steps: &[Step],
-    dry_run: bool,
-    report: &mut Report<StepRow>,
-) -> anyhow::Result<&'static str> {
-    let admin = session.client.admin();
-    let Some(first) = steps.first() else { return Ok("done") };
-    let config_error = |error| {
-        error::from_config_request(
-            error,
-            Some(ConfigScope::Topic),
-            steps.iter().flat_map(Step::configs),
-        )
-    };
-
-    match first {
-        Step::Impossible { .. } => {}
-        Step::Create(topic) => {
-            for (_, outcome) in
-                session.block_on(admin.create_topics(std::slice::from_ref(topic), dry_run))?
-            {
-                outcome.map_err(config_error)?;
-            }
-            if !dry_run {
-                let name = TopicName::new(&topic.name).map_err(ClientError::from)?;
-                session.block_on(session.client.wait_for_topic(&name, 1))?;
-            }
-        }
-        Step::Grow { topic, to, .. } => {
-            session.block_on(admin.create_partitions(topic, *to, &[], dry_run))?;
-            if !dry_run {
-                session.block_on(session.client.wait_for_topic(topic, usize::try_from(*to)?))?;
-            }
-        }
-        Step::Replicas { topic, to, .. } if !dry_run => {
-            start_reassignments(session, &admin, topic, *to, report)?;
-            return Ok("moving");
-        }
-        Step::Set { topic, .. } | Step::Unset { topic, .. } => {
-            let changes: Vec<AlterConfig> = steps.iter().filter_map(Step::change).collect();
-            session
-                .block_on(admin.alter_configs(
-                    &ConfigResource::topic(topic.as_str()),
-                    &changes,
-                    dry_run,
-                ))
-                .map_err(config_error)?;
-        }
-        Step::Delete { topic } if !dry_run => {
-            for (_, outcome) in
-                session.block_on(admin.delete_topics(std::slice::from_ref(topic)))?
-            {
-                if let Err(error) = outcome
-                    && !delete::is_already_deleted(&error)
-                {
-                    return Err(error.into());
-                }
-            }
-        }
-        Step::Replicas { .. } | Step::Delete { .. } => {}
-    }
-    Ok(if dry_run { "would be done" } else { "done" })
-}
-
-/// Starts the reassignments that give a topic this replication factor.
-fn start_reassignments(
-    session: &Session,
-    admin: &Admin,
-    topic: &TopicName,
-    replication_factor: usize,
-    report: &mut Report<StepRow>,
-) -> anyhow::Result<()> {
-    // Plan again, to include the partitions that an earlier step added.
-    let (cluster, _) = session.block_on(admin.after_reassignments())?;
-    let now = cluster
-        .topics
-        .get(topic)
-        .ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
-    let cordoned = session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
-    let changes: Vec<ReplicaChange> =
-        reassignment::plan_replication_factor(&cluster, now, replication_factor, &cordoned)?
-            .into_iter()
-            .filter(|change| change.from != change.to)
-            .collect();
-    let started = replicas::start(session, &changes, report)?;
-    if started.len() < changes.len() {
-        return Err(Failure::failed(
-            "not_moved",
-            format!("topic '{topic}': some partition reassignments did not start"),
-        )
-        .into());
-    }
-    Ok(())
 }
 
 impl Step {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use klog::client::{CreatedTopic, ErrorCode, NewTopic};
-use klog::internal::client::concurrently;
 use klog::internal::config::Scope as ConfigScope;
 use klog::types::TopicName;
 use serde::Serialize;
@@ -143,11 +142,10 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
         .iter()
         .filter(|(_, outcome)| outcome.is_ok() && !dry_run)
         .filter_map(|(name, _)| TopicName::new(name).ok());
-    session.block_on(concurrently(created.map(async |name| {
-        if let Err(error) = session.client.wait_for_topic(&name, 1).await {
-            out.warn(format!("topic '{name}' was created but is not ready yet: {error}"));
-        }
-    })));
+    let created = created.map(|name| (name, 1)).collect();
+    for (name, error) in session.block_on(session.client.admin().wait_for_topics(&created)) {
+        out.warn(format!("topic '{name}' was created but is not ready yet: {error}"));
+    }
     if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry_run) {
         note_ineffective_topic_configs(&session, name, config_pairs());
     }

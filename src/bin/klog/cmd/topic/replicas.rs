@@ -1,10 +1,10 @@
 //! `klog topic replicas`: starts, lists and cancels partition reassignments.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, Cluster, PartitionInfo, Reassignment, TopicInfo, Topics};
-use klog::internal::tools::admin::reassignment::{self, ReplicaChange};
+use klog::client::{ClientError, PartitionInfo, Reassignment, TopicInfo, Topics};
+use klog::internal::tools::admin::reassignment::{Planner, ReplicaChange};
 use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 
@@ -219,11 +219,13 @@ fn plan_topics(
         Action::Show | Action::Cancel | Action::Assign(_) => BTreeSet::new(),
     };
 
+    let moving = by_partition(&moving);
+    let mut planner = Planner::new(&cluster, &cordoned);
     let mut changes = Vec::new();
     for topic in topics {
         let topic = cluster.topics.get(&topic.name).unwrap_or(topic);
-        for change in plan(&cluster, &cordoned, topic, action, wanted)? {
-            match moving.iter().find(|moving| moving.tp == change.tp) {
+        for change in plan(&mut planner, topic, action, wanted)? {
+            match moving.get(&change.tp) {
                 Some(moving) => changes.push(ReplicaChange { from: moving.origin(), ..change }),
                 None if change.from == change.to => report.add(ChangeRow::new(&change, "as it is")),
                 None => changes.push(change),
@@ -244,8 +246,7 @@ fn plan_topics(
 }
 
 fn plan(
-    cluster: &Cluster,
-    cordoned: &BTreeSet<BrokerId>,
+    planner: &mut Planner<'_>,
     topic: &TopicInfo,
     action: &Action,
     wanted: &impl Fn(&PartitionInfo) -> bool,
@@ -275,7 +276,7 @@ fn plan(
             }
         }
         Action::Spread { count, on } => {
-            changes = reassignment::plan(cluster, topic, &partitions, *count, on, cordoned)?;
+            changes = planner.plan(topic, &partitions, *count, on)?;
         }
     }
     Ok(changes)
@@ -407,17 +408,19 @@ fn report_outcomes(
     args: &ReplicasArgs,
     report: &mut Report<ChangeRow>,
 ) -> anyhow::Result<()> {
-    let pending_for = |change: &ReplicaChange| pending.iter().find(|moving| moving.tp == change.tp);
+    let pending = by_partition(pending);
+    let pending_for = |change: &ReplicaChange| pending.get(&change.tp);
     let diverted = find_diverted(
         session,
         started.iter().filter(|change| pending_for(change).is_none()).collect(),
     )?;
+    let diverted = BTreeSet::from_iter(diverted.iter().map(|change| &change.tp));
     for change in started {
         match pending_for(change) {
             Some(moving) => {
                 report.fail(ChangeKey::of(change), timeout_failure(session, moving, args.timeout))
             }
-            None if diverted.contains(&change) => {
+            None if diverted.contains(&change.tp) => {
                 let text = format!(
                     "{} was not reassigned to {}: the reassignment was cancelled or replaced, or \
                      the topic was deleted",
@@ -454,10 +457,10 @@ fn find_diverted<'a>(
 }
 
 /// Starts reassignments, and reports those that are rejected. Returns those that started.
-pub fn start(
+fn start(
     session: &Session,
     changes: &[ReplicaChange],
-    report: &mut Report<impl Row>,
+    report: &mut Report<ChangeRow>,
 ) -> anyhow::Result<Vec<ReplicaChange>> {
     let request: Vec<_> =
         changes.iter().map(|change| (change.tp.clone(), Some(change.to.clone()))).collect();
@@ -523,4 +526,8 @@ fn timeout_failure(session: &Session, moving: &Reassignment, timeout: Duration) 
     };
     Failure::failed("not_done", text)
         .hint(format!("{STILL_RUNNING_HINT}; use --timeout to wait longer"))
+}
+
+fn by_partition(reassignments: &[Reassignment]) -> BTreeMap<&TopicPartition, &Reassignment> {
+    reassignments.iter().map(|moving| (&moving.tp, moving)).collect()
 }

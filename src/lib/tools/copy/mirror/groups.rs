@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checkpoints, GROUP_PREFIX, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
-    Admin, ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently,
+    ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently,
 };
 use crate::records::error::Context;
 use crate::records::text::{list_of, shell_quote};
@@ -48,7 +48,6 @@ impl Mirror<'_> {
         if self.options.groups.is_empty() || checkpoints.is_empty() {
             return Ok(());
         }
-        let source_admin = self.from.client.admin();
         let (selected, listed) = self.selected_groups()?;
         let tps: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let mut ends = self.to.watermarks(&tps)?;
@@ -58,7 +57,7 @@ impl Mirror<'_> {
         // Follow mode mirrors a deleted target again and syncs its groups then.
         unknown_ends.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
         let (groups, fetched) =
-            self.fetch_source_offsets(&source_admin, &selected, &tps, checkpoints, unknown_ends);
+            self.fetch_source_offsets(&selected, &tps, checkpoints, unknown_ends);
 
         let synced = RefCell::new(synced);
         self.to.wait(try_concurrently(groups.into_iter().map(async |(group, committed)| {
@@ -79,14 +78,13 @@ impl Mirror<'_> {
     /// it.
     fn fetch_source_offsets<'g>(
         &self,
-        admin: &Admin,
         selected: &'g GroupKinds,
         tps: &[TopicPartition],
         checkpoints: &Checkpoints,
         mut unknown_ends: BTreeMap<TopicPartition, ClientError>,
     ) -> (Vec<SourceGroup<'g>>, Result<(), ToolError>) {
         let results = self.from.wait(concurrently(selected.keys().map(async |group| {
-            let mut committed = admin.group_offsets(group, Some(tps)).await?;
+            let mut committed = self.source_offsets(group, tps).await?;
             let unchecked = self.rewind_to_truncation(&mut committed, checkpoints).await?;
             Ok::<_, ClientError>((committed, unchecked))
         })));
@@ -123,6 +121,22 @@ impl Mirror<'_> {
             }
         }
         (groups, complete)
+    }
+
+    /// Returns a group's offsets in the source for `tps`, which are sorted. A group has offsets in
+    /// few of the mirrored partitions, so the request names none.
+    pub(super) async fn source_offsets(
+        &self,
+        group: &str,
+        tps: &[TopicPartition],
+    ) -> Result<CommittedOffsets, ClientError> {
+        let admin = self.from.client.admin();
+        let mut committed = match admin.group_offsets(group, None).await {
+            Err(error) if error.is_unsupported() => admin.group_offsets(group, Some(tps)).await?,
+            committed => committed?,
+        };
+        committed.retain(|tp, _| tps.binary_search(tp).is_ok());
+        Ok(committed)
     }
 
     /// Lists the selected source groups. The inner result is an error if the list is incomplete.

@@ -8,6 +8,7 @@ mod loops;
 mod plan;
 mod progress;
 mod topics;
+mod validate;
 
 use std::cell::{Cell, RefCell};
 use std::collections::btree_map::Entry;

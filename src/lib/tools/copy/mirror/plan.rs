@@ -1,13 +1,14 @@
 //! The dry run of a mirror.
 
 use super::topics::{TopicSpec, partition_count};
+use super::validate::{Purpose, Validation};
 use super::{Checkpoints, Configs, Mirror, Skipped};
 use crate::client::{AlterOp, Cluster, GroupKind, TopicInfo, concurrently, try_concurrently};
 use crate::records::error::Context as _;
 use crate::tools::ToolError;
 use crate::tools::admin::lag::share_group_error;
 use crate::tools::offsets::{self, Watermarks};
-use crate::types::{CollectMap as _, TopicPartition};
+use crate::types::{CollectMap as _, OrderBy as _, TopicPartition};
 
 /// One finding of [`Mirror::plan`].
 #[derive(Debug)]
@@ -41,7 +42,8 @@ impl Mirror<'_> {
             self.from.wait(try_concurrently(topics.iter().map(|topic| {
                 offsets::list_partitions(self.from.client, topic.name.as_str(), None)
             })))?;
-        let all_tps: Vec<TopicPartition> = tps_by_topic.concat();
+        let mut all_tps: Vec<TopicPartition> = tps_by_topic.concat();
+        all_tps.order_by(Ord::cmp);
         let ends = self.from.watermarks(&all_tps)?.require_all()?;
         let saved = self.plan_checkpoints(&all_tps, target, &ends);
         let saved = match saved.context("cannot read the progress of earlier runs") {
@@ -53,8 +55,9 @@ impl Mirror<'_> {
             }
         };
 
-        let topic_configs =
-            self.to.wait(concurrently(topics.iter().map(|topic| self.plan_configs(topic, target))));
+        let validation = self.to.wait(self.start_validation(topics.iter(), target))?;
+        let plans = topics.iter().map(|topic| self.plan_configs(topic, target, &validation));
+        let topic_configs = self.to.wait(concurrently(plans));
         for ((topic, tps), topic_configs) in topics.iter().zip(&tps_by_topic).zip(topic_configs) {
             let checked = self.check_schemas(topic, target);
             on_event(match checked.and(topic_configs) {
@@ -105,10 +108,9 @@ impl Mirror<'_> {
                 on_event(PlanEvent::GroupFailed(&group, error));
             }
         }
-        let admin = self.from.client.admin();
         let committed = self
             .from
-            .wait(concurrently(wanted.keys().map(|group| admin.group_offsets(group, Some(tps)))));
+            .wait(concurrently(wanted.keys().map(|group| self.source_offsets(group, tps))));
         let mut names = Vec::new();
         for ((group, kind), committed) in wanted.iter().zip(committed) {
             match committed {
@@ -135,11 +137,12 @@ impl Mirror<'_> {
         &self,
         topic: &TopicInfo,
         target: &Cluster,
+        validation: &Validation,
     ) -> Result<Configs, ToolError> {
         let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
         let spec = self.describe_source(topic, target).await.with_context(|| in_the("source"))?;
         let mut set = self
-            .validate(topic, spec, target.topics.get(&topic.name))
+            .validate(topic, spec, target.topics.get(&topic.name), validation)
             .await
             .with_context(|| in_the("target"))?;
         set.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
@@ -152,9 +155,10 @@ impl Mirror<'_> {
         topic: &TopicInfo,
         mut spec: TopicSpec,
         existing: Option<&TopicInfo>,
+        validation: &Validation,
     ) -> Result<Configs, ToolError> {
         let Some(existing) = existing else {
-            self.validate_create(topic, &mut spec.new).await?;
+            self.validate_create(topic, &mut spec.new, validation, Purpose::DryRun).await?;
             return Ok(spec.new.configs);
         };
         if existing.partitions.len() < topic.partitions.len() {

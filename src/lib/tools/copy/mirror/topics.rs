@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Configs, Mirror, Skipped, is_unknown_topic};
+use super::validate::Purpose;
+use super::{Checkpoints, Configs, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
     AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ErrorCode,
     Isolation, NewTopic, TopicInfo, try_concurrently,
@@ -60,25 +61,27 @@ impl Mirror<'_> {
             Ok(())
         })?;
         // Validate first. A topic hidden by ACLs looks deleted, but its checkpoints must be kept.
+        let infos = topics.iter().map(|(topic, _)| topic);
+        let validation = self.to.wait(self.start_validation(infos, target))?;
         let topics = self.for_all(Side::Target, topics, async |topic, spec| {
-            if is_new(topic) { self.validate_create(topic, &mut spec.new).await } else { Ok(()) }
+            if !is_new(topic) {
+                return Ok(());
+            }
+            self.validate_create(topic, &mut spec.new, &validation, Purpose::Create).await
         })?;
 
         // Reset the checkpoints before creating the topic. In the opposite order, a crash in
         // between would make the next run skip records.
-        let topics = self.for_all(Side::Source, topics, async |topic, _| {
-            if !is_new(topic) {
-                return Ok(());
-            }
-            let restart = topic
-                .partitions
-                .iter()
-                .map(|partition| (topic.tp(partition), (Offset::ZERO, OffsetMap::default())));
-            self.commit_async(&restart.collect_map()).await.map(drop)
-        })?;
+        let topics = self.reset_checkpoints(topics, is_new)?;
 
+        let new = topics.iter().filter(|(topic, _)| is_new(topic));
+        let created = self.to.wait(self.create_all(new.map(|(_, spec)| &spec.new)))?;
         let topics = self.for_all(Side::Target, topics, async |topic, spec| {
-            self.prepare_topic(topic, spec, target.topics.get(&topic.name)).await
+            let existing = match target.topics.get(&topic.name) {
+                Some(existing) => existing.clone(),
+                None => self.new_target(topic, &spec.new, &created).await?,
+            };
+            self.prepare_topic(topic, spec, &existing).await
         })?;
         let created: BTreeSet<&TopicName> = topics.iter().map(|(topic, _)| &topic.name).collect();
         self.topic_configs.borrow_mut().retain(|(name, _)| !created.contains(name));
@@ -91,6 +94,36 @@ impl Mirror<'_> {
             topics.iter().map(|(topic, spec)| (topic.name.clone(), spec.new.configs.clone())),
         );
         Ok(topics.into_iter().map(|(topic, _)| topic).collect())
+    }
+
+    /// Resets the checkpoints of the new topics, and returns the topics that can go on.
+    fn reset_checkpoints(
+        &self,
+        topics: Vec<(TopicInfo, TopicSpec)>,
+        is_new: impl Fn(&TopicInfo) -> bool,
+    ) -> Result<Vec<(TopicInfo, TopicSpec)>, ToolError> {
+        let restart = |topics: &[&TopicInfo]| {
+            let mut checkpoints = Checkpoints::new();
+            for topic in topics {
+                for partition in &topic.partitions {
+                    checkpoints.insert(topic.tp(partition), (Offset::ZERO, OffsetMap::default()));
+                }
+            }
+            checkpoints
+        };
+        let new: Vec<&TopicInfo> =
+            topics.iter().map(|(topic, _)| topic).filter(|topic| is_new(topic)).collect();
+        match self.commit(&restart(&new)) {
+            Ok(_) => Ok(topics),
+            Err(error) if error.is_retriable() => Err(error),
+            // Separate commits show which topics the error concerns.
+            Err(_) => self.for_all(Side::Source, topics, async |topic, _| {
+                if !is_new(topic) {
+                    return Ok(());
+                }
+                self.commit_async(&restart(&[topic])).await.map(drop)
+            }),
+        }
     }
 
     /// Reads the source's configs, and describes the topic to create if `target` lacks it.
@@ -154,40 +187,47 @@ impl Mirror<'_> {
         Ok(endpoint.wait(try_concurrently(each))?.into_iter().flatten().collect())
     }
 
-    /// Checks that the target accepts the topic. Without `--replicas`, raises its replication
-    /// factor from the target's default towards the source's, as far as the target allows.
-    pub(super) async fn validate_create(
+    /// Creates topics in batches, and returns the names of those that were created.
+    async fn create_all(
+        &self,
+        topics: impl Iterator<Item = &NewTopic>,
+    ) -> Result<BTreeSet<String>, ClientError> {
+        let mut topics: Vec<NewTopic> = topics.cloned().collect();
+        for new in &mut topics {
+            new.configs.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
+        }
+        let results = match self.to.client.admin().create_topics(&topics, false).await {
+            Err(error) if !error.is_retriable() => Vec::new(),
+            results => results?,
+        };
+        Ok(results.into_iter().filter(|(_, result)| result.is_ok()).map(|(name, _)| name).collect())
+    }
+
+    /// Waits for a new target topic. One that is not among those `created` gets another attempt,
+    /// without the configs that the target does not support.
+    async fn new_target(
         &self,
         topic: &TopicInfo,
-        new: &mut NewTopic,
-    ) -> Result<(), ToolError> {
-        let default = match self.create(new, true).await {
-            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                let failure = ToolError::new(
-                    ToolErrorKind::TopicHidden,
-                    "the topic exists but was not listed",
-                );
-                return Err(failure.hint(format!(
-                    "it was just created, or you are not authorized to describe it; check with: \
-                     klog acl list{}",
-                    self.options.target_args
-                )));
+        new: &NewTopic,
+        created: &BTreeSet<String>,
+    ) -> Result<TopicInfo, ClientError> {
+        let client = self.to.client;
+        if !created.contains(&new.name)
+            && let Err(error) = self.create(new, false).await
+        {
+            if error.code() != Some(ErrorCode::TopicAlreadyExists) {
+                return Err(error);
             }
-            checked => checked?.unwrap_or(1),
-        };
-        if new.replicas.is_some() {
-            return Ok(());
+            // A retried request or another client created it. Either way it has no checkpoints.
+            self.had_records.borrow_mut().remove(&topic.name);
+            return client.wait_for_topic(&topic.name, 1).await;
         }
-
-        // A partition lists more replicas while it is reassigned.
-        let counts = topic.partitions.iter().map(|partition| partition.replicas.len());
-        let source = counts.min().and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
-        let validate = async |candidate: &NewTopic| self.create(candidate, true).await;
-        Ok(target::raise_replicas(new, default, source, validate).await?)
+        self.had_records.borrow_mut().insert(topic.name.clone(), false);
+        client.wait_for_topic(&topic.name, topic.partitions.len()).await
     }
 
     /// Returns the replication factor, if the broker reports it.
-    async fn create(
+    pub(super) async fn create(
         &self,
         new: &NewTopic,
         validate_only: bool,
@@ -210,27 +250,10 @@ impl Mirror<'_> {
         &self,
         topic: &TopicInfo,
         spec: &mut TopicSpec,
-        existing: Option<&TopicInfo>,
+        existing: &TopicInfo,
     ) -> Result<(), ToolError> {
         let client = self.to.client;
-        let existing = match existing {
-            Some(existing) => existing.clone(),
-            None => match self.create(&spec.new, false).await {
-                // A retried request or another client created it. Either way it has no checkpoints.
-                Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                    self.had_records.borrow_mut().remove(&topic.name);
-                    client.wait_for_topic(&topic.name, 1).await?
-                }
-                created => {
-                    created?;
-                    self.had_records.borrow_mut().insert(topic.name.clone(), false);
-                    // The target's defaults are known only now.
-                    client.wait_for_topic(&topic.name, topic.partitions.len()).await?
-                }
-            },
-        };
-
-        let changes = self.plan_changes(topic, spec, &existing).await?;
+        let changes = self.plan_changes(topic, spec, existing).await?;
         if existing.partitions.len() < topic.partitions.len() {
             client
                 .admin()

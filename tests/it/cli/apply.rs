@@ -1,0 +1,179 @@
+//! `klog topic apply` with many topics, `--check` and `--prune`.
+
+use klog::internal::protocol::api::ApiKey;
+use klog::internal::protocol::api::k19_create_topics::CreateTopicsRequest;
+use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k37_create_partitions::CreatePartitionsRequest;
+use klog::internal::protocol::api::k44_incremental_alter_configs::IncrementalAlterConfigsRequest;
+use serde_json::Value;
+
+use crate::support::Node;
+use crate::support::cli::{ok_words, run_words, topic_config};
+use crate::support::proxy::ProxiedNode;
+
+const APPLY: &str = "topic apply -f - --no-headers";
+
+/// Returns `TOPIC WHAT: RESULT` for each step, with the error code in place of a result.
+fn steps(json: &str) -> Vec<String> {
+    let report: Value = serde_json::from_str(json).unwrap();
+    let line = |step: &Value| {
+        let result = step.get("result").unwrap_or(&step["error"]["code"]);
+        format!("{} {}: {result}", step["topic"], step["what"]).replace('"', "")
+    };
+    report["steps"].as_array().unwrap().iter().map(line).collect()
+}
+
+fn names(node: &Node) -> String {
+    ok_words(node, "topic list --names --no-headers", "").trim().replace('\n', " ")
+}
+
+#[test]
+fn steps_of_one_kind_share_a_request_and_fail_separately() {
+    let proxy = ProxiedNode::start();
+    ok_words(&proxy.node, "topic create a b c old older", "");
+    let created = proxy.record(|it: CreateTopicsRequest| it.topics.len());
+    let grown = proxy.record(|it: CreatePartitionsRequest| it.topics.len());
+    let altered = proxy.record(|it: IncrementalAlterConfigsRequest| it.resources.len());
+    let deleted = proxy.record(|it: DeleteTopicsRequest| it.topics.len());
+    let file = "topics:
+  a: {partitions: 2, configs: {segment.ms: 7000}}
+  b: {configs: {segment.ms: 8000, segment.bytes: soon}}
+  c: {partitions: 3, configs: {segment.ms: 9000}}
+  d: {replicas: 9}
+  e: {}
+";
+    let output = run_words(&proxy.node, &format!("{APPLY} --json"), file);
+    assert_eq!(output.code, 1);
+    assert_eq!(
+        steps(&output.stdout),
+        [
+            "a partitions: done",
+            "a set segment.ms: done",
+            "b set segment.bytes: INVALID_CONFIG",
+            "b set segment.ms: INVALID_CONFIG",
+            "c partitions: done",
+            "c set segment.ms: done",
+            "d create: INVALID_REPLICATION_FACTOR",
+            "e create: done",
+        ]
+    );
+    let segment_ms = ["a", "b", "c"].map(|topic| topic_config(&proxy.node, topic, "segment.ms"));
+    assert_eq!(segment_ms, ["7000", "604800000", "9000"]);
+
+    ok_words(&proxy.node, &format!("{APPLY} --prune old.* -y"), "topics: {a: {}}");
+    let sizes = [created, grown, altered, deleted].map(|sizes| Vec::from_iter(sizes.try_iter()));
+    assert_eq!(sizes, [[2], [2], [3], [2]]);
+    assert_eq!(names(&proxy.node), "a b c e");
+}
+
+#[test]
+fn requests_stay_within_the_limits_of_the_controller() {
+    let proxy = ProxiedNode::with_arguments(&["--set", "num.partitions=6000"]);
+    let sizes = proxy.record(|it: CreateTopicsRequest| it.topics.len());
+    let dry_run = format!("{APPLY} --dry-run");
+    ok_words(&proxy.node, &dry_run, "topics: {a: {partitions: 6000}, b: {partitions: 6000}}");
+    assert_eq!(Vec::from_iter(sizes.try_iter()), [1, 1]);
+    // Only the broker's rejection shows the size of these.
+    ok_words(&proxy.node, &dry_run, "topics: {a: {}, b: {}}");
+    assert_eq!(Vec::from_iter(sizes.try_iter()), [2, 1, 1]);
+}
+
+#[test]
+fn a_request_without_a_response_puts_only_its_own_topics_in_doubt() {
+    let proxy = ProxiedNode::start();
+    // The second topic is too large to share a request.
+    let file = "topics: {a: {}, b: {partitions: 5000}, c: {}}";
+    proxy.before(ApiKey::CreateTopics, |_, _| ());
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    proxy.before(ApiKey::CreateTopics, move |request, _| {
+        released.recv().unwrap_err();
+        request.clear();
+    });
+    let words = format!("{APPLY} -X default.api.timeout.ms=2000");
+    let output = run_words(&proxy.node, &words, file);
+    assert_eq!((output.code, output.stdout.as_str()), (1, "a\tcreate\t-\t-\tdone\n"));
+    assert_eq!(output.stderr.matches("may still have been applied").count(), 1, "{output:?}");
+}
+
+#[test]
+fn check_fails_on_drift_and_changes_nothing() {
+    let node = Node::start();
+    ok_words(&node, "topic create a extra -p 2 -c retention.ms=5000", "");
+    let check = |flags: &str, file: &str| {
+        let output = run_words(&node, &format!("{APPLY} {flags}--check --json"), file);
+        (output.code, steps(&output.stdout).join(", "))
+    };
+    let same = "topics: {a: {partitions: 2, configs: {retention.ms: 5000}}}";
+    assert_eq!(check("", same), (0, String::new()));
+    for (flags, file, expected) in [
+        ("--prune ", same, "extra delete: differs"),
+        ("-y ", "topics: {new: {}}", "new create: differs"),
+        ("", "topics: {a: {configs: {retention.ms: 1}}}", "a set retention.ms: differs"),
+        ("--prune a ", "topics: {a: {}}", "a unset retention.ms: differs"),
+        ("", "topics: {a: {partitions: 1}}", "a cannot shrink from 2 partitions to 1: impossible"),
+    ] {
+        assert_eq!(check(flags, file), (1, expected.to_owned()));
+    }
+    assert_eq!(names(&node), "a extra");
+    assert_eq!(topic_config(&node, "a", "retention.ms"), "5000");
+}
+
+#[test]
+fn prune_removes_only_what_its_patterns_match() {
+    let node = Node::start();
+    ok_words(&node, "topic create shop-a shop-b my-shop-c x y z -c segment.ms=7000", "");
+    let file = "topics: {shop-a: {}, z: {}}";
+    for (pattern, message) in
+        [("=", "is empty"), (" more.yaml", "give the file with -f"), (" shop-*", "not a glob")]
+    {
+        run_words(&node, &format!("{APPLY} -y --prune{pattern}"), file)
+            .assert_failure(2, &[message]);
+    }
+    assert_eq!(
+        ok_words(&node, &format!("{APPLY} --prune shop-.* --prune=x -y"), file),
+        "shop-a\tunset segment.ms\t7000\t-\tdone\nshop-b\tdelete\t-\t-\tdone\nx\tdelete\t-\t-\tdone\n"
+    );
+    let output = run_words(&node, &format!("{APPLY} --prune typo"), file).assert_success();
+    assert!(output.stderr.contains("no topic matches --prune 'typo'"), "{output:?}");
+    // The word after a bare --prune is still a flag.
+    ok_words(&node, "topic apply --prune -X client.id=ci -y -f -", file);
+    assert_eq!(names(&node), "shop-a z");
+}
+
+#[test]
+fn prune_keeps_the_topics_of_other_tools() {
+    let node = Node::start();
+    let by_name = "connect-offsets docker-connect-configs my_connect_statuses w-config w-offset \
+        w-status app-counts-changelog app-by-key-repartition \
+        app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic \
+        app-join-subscription-registration-topic heartbeats mm2-offset-syncs.b.internal \
+        eu.checkpoints.internal eu.orders _schemas _confluent-command __amazon_msk_canary";
+    let ordinary = "connection-status order-status changelog europe.orders";
+    ok_words(&node, &format!("topic create {by_name} {ordinary} -c segment.ms=7000"), "");
+    let records = [
+        ("k1", r#"["files",{"filename":"a"}]|{"position":5}"#),
+        ("k2", r#"{"schema":null,"payload":["files",{"filename":"a"}]}|{"position":5}"#),
+        ("k3", r#"connector-files|{"properties":{"name":"files"}}"#),
+        (
+            "k4",
+            r#"status-task-f-0|{"state":"RUNNING","trace":null,"worker_id":"h","generation":2}"#,
+        ),
+        ("k5", r#"{"keytype":"NOOP","magic":0}|"#),
+        ("k6-configs", r#"session-key|{"key":"a","algorithm":"b","creation-timestamp":1}"#),
+        ("todo", r#"task-7|{"state":"open","title":"shop"}"#),
+        ("users", r#"{"id":7}|{"name":"Ann"}"#),
+    ];
+    let compacted = records.map(|(topic, _)| topic).join(" ");
+    ok_words(&node, &format!("topic create k6-offsets {compacted} -c cleanup.policy=compact"), "");
+    for (topic, record) in records {
+        ok_words(&node, &format!("produce {topic} -K |"), record);
+    }
+
+    let file = "topics: {connect-offsets: {}}";
+    let output = run_words(&node, &format!("{APPLY} --prune -y"), file).assert_success();
+    let deleted =
+        ["changelog", "connection-status", "europe.orders", "order-status", "todo", "users"];
+    assert_eq!(output.stdout, deleted.map(|name| format!("{name}\tdelete\t-\t-\tdone\n")).concat());
+    assert!(output.stderr.contains("--prune keeps 22 topics of other tools"), "{output:?}");
+    ok_words(&node, &format!("{APPLY} --prune .* --check"), file);
+}
