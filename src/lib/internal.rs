@@ -256,7 +256,8 @@ pub mod protocol {
 
         pub mod k19_create_topics {
             pub use crate::protocol::api::k19_create_topics::{
-                CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
+                CreateTopicsRequest, CreateTopicsResponse, RequestAssignment, RequestConfig,
+                RequestTopic, ResponseTopic,
             };
         }
 

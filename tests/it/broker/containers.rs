@@ -526,12 +526,27 @@ fn unimplemented_configs_can_be_altered() {
 }
 
 #[test]
+fn security_configs_of_confluents_own_components_are_ignored() {
+    let keys = [
+        "confluent.security.event.logger.exporter.kafka.topic.replicas",
+        "confluent.metadata.server.authentication.method",
+        "confluent.ssl.truststore.location",
+        "confluent.tier.s3.ssl.protocol",
+    ];
+    let variables = keys.map(|key| format!("KAFKA_{}=1", key.to_uppercase().replace('.', "_")));
+    let host = Host::new().start(&format!("{LOOPBACK}\n{}", variables.join("\n")));
+    let log = host.log(0);
+    assert!(keys.iter().all(|key| log.contains(key)), "{log}");
+}
+
+#[test]
 fn unsafe_environments_stop_the_start() {
     let sasl = "KAFKA_LISTENERS=SASL_PLAINTEXT://127.0.0.1:%0\nKAFKA_SASL_ENABLED_MECHANISMS=PLAIN";
     for (base, variable, expected) in [
         (LOOPBACK, "KAFKA_ATHORIZER_CLASSNAME=a", "did you mean authorizer.class.name"),
         (LOOPBACK, "KAFKA_SSL_KEYSTORE_PASWORD=s3cret", "did you mean ssl.keystore.password"),
         (LOOPBACK, "KAFKA_CONFLUENT_AUTHORIZER_ACCESS_RULE_PROVIDERS=a", "could weaken security"),
+        (LOOPBACK, "KAFKA_CONFLUENT_SSL_CLIENT_AUTH=required", "could weaken security"),
         (LOOPBACK, "KAFKA_CREATE_TOPIC_POLICY_CLASS_NAME=a.B", "could weaken security"),
         (LOOPBACK, "KAFKA_CFG_LISTENER_PROTOCOL_MAP=PLAINTEXT:SSL", "could weaken security"),
         (LOOPBACK, "KAFKA_SECURITY_PROTOCOL=SASL_SSL", "no listener uses SSL"),

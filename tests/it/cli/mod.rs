@@ -48,3 +48,4 @@ mod txn;
 mod unreadable;
 mod unresponsive;
 mod wait;
+mod yaml;

@@ -1,6 +1,7 @@
 //! `klog cluster up -f` with Docker Compose files. The files in `compose/` take free ports from the
 //! variables `P0` to `P5`.
 
+mod env_files;
 mod settings;
 
 use std::fs;
@@ -59,6 +60,8 @@ impl Project {
         let mut command = self.sandbox.command(arguments);
         command
             .current_dir(self.path(""))
+            .env_remove("COMPOSE_DISABLE_ENV_FILE")
+            .env_remove("COMPOSE_ENV_FILES")
             .env_remove("COMPOSE_PROFILES")
             .env_remove("COMPOSE_PROJECT_NAME");
         command.envs(
@@ -543,7 +546,7 @@ fn mistakes_are_errors_with_their_line() {
         (format!("{BROKER}    extends: kafka"), "", "line 5: cannot extend"),
         (format!("include: [compose.yml]\n{BROKER}"), "", "line 1: 'include' is circular"),
         (format!("x-0: &a0 text\n{bomb}{BROKER}"), "", "aliases"),
-        (format!("{BROKER}x: {}", "[".repeat(100_000)), "", "brackets are open at line 5"),
+        (format!("{BROKER}x: {}", "[".repeat(100_000)), "", "128 levels deep at line 5"),
         (format!("{BROKER}{}", "# padding\n".repeat(110_000)), "", "exceeds the limit of 1 MiB"),
         (BROKER.to_owned(), doubling.as_str(), "exceeds 16 MiB"),
     ] {

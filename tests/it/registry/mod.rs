@@ -7,6 +7,7 @@ mod cli;
 mod confluent;
 mod contexts;
 mod storage;
+mod topic_policy;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
