@@ -590,7 +590,7 @@ pub mod records {
     pub mod jq {
         pub use crate::records::jq::{
             Declares, Edit, EditedRecord, FieldCheck, JqError, JqErrorKind, JqFilter, JqInput,
-            JqResult, JqValue, UnknownField,
+            JqResult, JqValue, UnknownField, interrupt_long_evaluations,
         };
     }
 

@@ -163,6 +163,7 @@ impl From<ScanError> for PageError {
             | PipelineErrorKind::UnknownSchema
             | PipelineErrorKind::InvalidSchema
             | PipelineErrorKind::Undecodable
+            | PipelineErrorKind::Interrupted
             | PipelineErrorKind::KeyHasSchema
             | PipelineErrorKind::UnknownField { .. }
             | PipelineErrorKind::Unmappable => "to use the stored bytes, select the Raw format",

@@ -15,6 +15,7 @@ mod eval;
 mod expr;
 mod field_check;
 mod input;
+mod interrupt;
 mod messages;
 mod misplaced;
 mod number;
@@ -41,6 +42,8 @@ use self::eval::Evaluator;
 use self::expr::Program;
 pub use self::field_check::{Declares, FieldCheck, UnknownField};
 pub use self::input::JqInput;
+use self::interrupt::Steps;
+pub use self::interrupt::interrupt_long_evaluations;
 use self::messages::Quoting;
 use self::outline::Outline;
 use self::stack::StackBase;
@@ -113,6 +116,8 @@ pub enum JqErrorKind {
     Reshaped,
     /// An error that jq does not have, and that `try` therefore does not catch.
     Fatal,
+    /// See [`interrupt_long_evaluations`]. The record is not at fault.
+    Interrupted,
     /// Any other error.
     Failed,
 }
@@ -220,7 +225,9 @@ impl JqFilter {
             records.push(edited);
             if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
         });
-        flow.map_err(|error| JqError::of(&error, Quoting::OnlyFrom(&self.compiled.code)))?;
+        flow.map_err(|error| {
+            JqError::of(&error, &evaluator, Quoting::OnlyFrom(&self.compiled.code))
+        })?;
         Ok(records)
     }
 
@@ -255,8 +262,9 @@ impl JqFilter {
     }
 
     fn evaluate<'a>(&'a self, input: Value<'a>, emit: Emit<'_, 'a>) -> Result<(), JqError> {
-        let flow = self.evaluate_with(&self.evaluator(), input, emit);
-        flow.map_err(|error| JqError::of(&error, Quoting::All))
+        let evaluator = self.evaluator();
+        let flow = self.evaluate_with(&evaluator, input, emit);
+        flow.map_err(|error| JqError::of(&error, &evaluator, Quoting::All))
     }
 
     fn evaluate_with<'a>(
@@ -274,13 +282,19 @@ impl JqFilter {
 
     fn evaluator(&self) -> Evaluator<'_> {
         let functions = &self.compiled.program.functions;
-        Evaluator { functions, stack: StackBase::here(), keeps_tombstone: false }
+        Evaluator {
+            functions,
+            stack: StackBase::here(),
+            steps: Steps::default(),
+            keeps_tombstone: false,
+        }
     }
 }
 
 impl JqError {
-    fn of(exception: &Exception<'_>, quoting: Quoting<'_>) -> JqError {
+    fn of(exception: &Exception<'_>, evaluator: &Evaluator<'_>, quoting: Quoting<'_>) -> JqError {
         let kind = match exception {
+            _ if evaluator.steps.is_interrupted() => JqErrorKind::Interrupted,
             Exception::Unreadable(member) => JqErrorKind::Unreadable(member),
             Exception::Fatal(_) => JqErrorKind::Fatal,
             _ => JqErrorKind::Failed,

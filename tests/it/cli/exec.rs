@@ -9,11 +9,10 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::support::cli::{klog, lines, ok, text};
-use crate::support::requirements::skip;
 use crate::support::system::{KillOnDrop, output_within, unshare};
 use crate::support::terminal::Terminal;
 use crate::support::transcript::check_against;
-use crate::support::{Node, TEST_TIMEOUT, until};
+use crate::support::{Node, TEST_TIMEOUT, skip, until};
 
 /// Prints its value, and then runs until the test closes klog's stdin. `cat` is a child of the
 /// shell, and keeps stdout open for as long as it lives.
@@ -310,6 +309,24 @@ fn fg_does_not_continue_a_command_whose_record_another_member_has_taken() {
         let screen = terminal.text();
         assert!(screen.contains("killed the command for t-0, offset 0"), "{screen}");
         assert!(!screen.contains("command ended"), "{screen}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn first_signal_ends_an_endless_expression_and_skips_no_record() {
+    for endless in ["until(false;.)", "last(range(1e18))"] {
+        let node = node_with_records(1, 1);
+        let mut member = Member::start(&node, "cat", &format!("--on-error skip --jq {endless}"));
+        // Nothing else takes half a second of user time, which is field 14 in hundredths.
+        until("the expression runs", TEST_TIMEOUT, || {
+            let stat = fs::read_to_string(format!("/proc/{}/stat", member.process.0.id())).unwrap();
+            (stat.split(' ').nth(13).unwrap().parse::<u32>().unwrap() >= 50).then_some(())
+        });
+        member.process.signal(Signal::SIGTERM);
+        assert_eq!(member.wait(), (Some(1), vec![]));
+        member.wait_for_warning("interrupted while --jq was still running at t-0, offset 0");
+        assert_eq!(unprocessed(&node), "1\n");
     }
 }
 

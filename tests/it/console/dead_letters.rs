@@ -42,6 +42,21 @@ fn list_has_the_error_of_each_dead_letter() {
 }
 
 #[test]
+fn list_has_the_last_line_of_a_failed_command() {
+    let node = node_with_dead_letters(&[]);
+    ok(&node, &["produce", "orders"], b"book\n");
+    let script = "echo trying >&2; echo '<b> is sold out' >&2; exit 3";
+    let flags = ["-g", "g", "-e", "--retries=0", "--dead-letter=dlt", "--exec", script];
+    ok(&node, &[&["consume", "orders"], &flags[..]].concat(), b"");
+    let console = Console::start(&node);
+    let events = console.get("/topics/dlt/scan").replace("\\\"", "\"");
+    let cell = "title=\"exit status: 3: &lt;b&gt; is sold out\">&lt;b&gt; is sold out</code>";
+    assert!(events.contains(cell), "{events}");
+    let page = console.get("/topics/dlt/records/0/1");
+    assert!(page.contains("<dd>trying\n&lt;b&gt; is sold out</dd>"), "{page}");
+}
+
+#[test]
 fn record_page_redrives_only_its_record() {
     let node = node_with_dead_letters(&["orders"; 3]);
     let console = Console::start(&node);

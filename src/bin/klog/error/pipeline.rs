@@ -20,6 +20,7 @@ impl From<PipelineError> for Failure {
                 };
                 return failure.hint(hint);
             }
+            PipelineErrorKind::Interrupted => return Failure::interrupted(message),
             PipelineErrorKind::NoRegistry => ("no_registry", super::NO_REGISTRY_HINT.to_owned()),
             PipelineErrorKind::UnknownSchema => (
                 "no_registry",

@@ -122,7 +122,11 @@ impl Shutdown {
         Ok(ShutdownFd { shutdown, wakeup })
     }
 
-    fn install_with(out: Output, on_first: impl FnOnce() + Send + 'static) -> io::Result<Shutdown> {
+    /// Like [`Shutdown::install`], and calls `on_first` on another thread at the first signal.
+    pub fn install_with(
+        out: Output,
+        on_first: impl FnOnce() + Send + 'static,
+    ) -> io::Result<Shutdown> {
         // Signals get a dedicated thread, because any other thread may be blocked in a write to a
         // full pipe, or waiting for one that is.
         let runtime = Builder::new_current_thread().enable_all().build()?;

@@ -6,6 +6,7 @@ use jaq_core::ops::Math;
 
 use super::eval::{Env, Evaluator, is_single, variable};
 use super::expr::{Assignment, Binder, Computation, Expr, PatternSource};
+use super::interrupt::Steps;
 use super::operators::{calculate, test};
 use super::paths;
 use super::pattern::{Pattern, Search};
@@ -52,7 +53,7 @@ impl<'a> Evaluator<'a> {
                 })
             }
             Computation::Range(start, end) => self.with(start, env, input, &mut |input, start| {
-                self.run(end, env, input, &mut |end| range(start.clone(), &end, emit))
+                self.run(end, env, input, &mut |end| range(start.clone(), &end, &self.steps, emit))
             }),
             Computation::Path(expr) => {
                 self.paths(expr, env, &input, &mut |path| emit(Value::from(path).within_limits()?))
@@ -258,8 +259,9 @@ impl<'a> Evaluator<'a> {
     }
 }
 
-fn range<'a>(mut next: Value<'a>, end: &Value<'a>, emit: Emit<'_, 'a>) -> Flow<'a> {
+fn range<'a>(mut next: Value<'a>, end: &Value<'a>, steps: &Steps, emit: Emit<'_, 'a>) -> Flow<'a> {
     loop {
+        steps.take()?;
         let (Value::Number(number), Value::Number(end)) = (&next, end) else {
             return Err(Exception::error("Range bounds must be numeric", &[]));
         };

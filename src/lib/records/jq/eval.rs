@@ -2,6 +2,7 @@
 //! bindings live on the stack and a step allocates nothing.
 
 use super::expr::{Binder, Computation, Expr, Kind};
+use super::interrupt::Steps;
 use super::operators::{equals, test};
 use super::paths;
 use super::stack::StackBase;
@@ -13,6 +14,7 @@ pub(super) type Env<'s, 'a> = Option<&'s Scope<'s, 'a>>;
 pub(super) struct Evaluator<'a> {
     pub functions: &'a [Expr],
     pub stack: StackBase,
+    pub steps: Steps,
     /// Whether the record is a tombstone under `--map`. Its value then has no paths to edit.
     pub keeps_tombstone: bool,
 }
@@ -68,7 +70,7 @@ impl<'a> Evaluator<'a> {
         mut input: T,
         emit: Emit<'_, 'a, T>,
     ) -> Flow<'a> {
-        self.check_stack()?;
+        self.check_limits()?;
         loop {
             match &expr.kind {
                 Kind::Identity => return emit(input),
@@ -101,6 +103,7 @@ impl<'a> Evaluator<'a> {
                 }
                 Kind::Parameter(distance) => (expr, env) = parameter(env, *distance),
                 Kind::Call { function, outer, arguments } if arguments.is_empty() => {
+                    self.steps.take()?;
                     expr = &self.functions[*function];
                     env = skip(env, *outer);
                 }
@@ -188,11 +191,11 @@ impl<'a> Evaluator<'a> {
     }
 
     #[inline(always)]
-    pub fn check_stack(&self) -> Flow<'a> {
+    pub fn check_limits(&self) -> Flow<'a> {
         if self.stack.is_exhausted() {
             return Err(Exception::fatal("the expression recurses too deeply", &[]));
         }
-        Ok(())
+        self.steps.take()
     }
 
     /// Returns the output of an expression that has at most one.
@@ -219,7 +222,7 @@ impl<'a> Evaluator<'a> {
         env: Env<'_, 'a>,
         input: &Value<'a>,
     ) -> Outcome<'a, Option<Value<'a>>> {
-        self.check_stack()?;
+        self.check_limits()?;
         match &expr.kind {
             Kind::Identity => Ok(Some(input.clone())),
             Kind::Empty => Ok(None),
@@ -354,7 +357,7 @@ impl<'a> Evaluator<'a> {
         if !item.value().is_container() {
             return emit(item);
         }
-        self.check_stack()?;
+        self.check_limits()?;
         emit(item.clone())?;
         iterate(&item, &mut |child| self.descend(child, emit))
     }

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Instant;
 
 use klog::client::{ClientError, Consumer, Fetched};
+use klog::internal::records::jq::interrupt_long_evaluations;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::time_range::TimeFilter;
@@ -74,7 +75,7 @@ impl<'a> Sink<'a> {
             stdout: TrackedStdout::open(mode.group().is_some())?,
             search: SearchProgress::new(total, out),
             membership: Membership::new(session, options, mode),
-            shutdown: Shutdown::install(out)?,
+            shutdown: Shutdown::install_with(out, interrupt_long_evaluations)?,
             out,
             is_incomplete,
         };

@@ -51,6 +51,8 @@ pub enum PipelineErrorKind {
     },
     /// A condition returned an edited record.
     Edits,
+    /// A shutdown ended an expression that was still running.
+    Interrupted,
     /// The partition of a key cannot be computed, because keys are encoded with a schema.
     KeyHasSchema,
     /// A pipeline with a map cannot decode, evaluate or encode the record. The message quotes no
@@ -70,6 +72,7 @@ impl PipelineErrorKind {
             PipelineErrorKind::Registry(_)
             | PipelineErrorKind::NoRegistry
             | PipelineErrorKind::Edits
+            | PipelineErrorKind::Interrupted
             | PipelineErrorKind::KeyHasSchema
             | PipelineErrorKind::UnknownField { .. } => false,
             PipelineErrorKind::UnknownSchema

@@ -98,6 +98,10 @@ impl Expression {
                 kind: PipelineErrorKind::Unreadable(member),
                 message: format!("{name} failed{at}: the {member} is not UTF-8"),
             },
+            JqErrorKind::Interrupted => PipelineError {
+                kind: PipelineErrorKind::Interrupted,
+                message: format!("interrupted while {name} was still running{at}"),
+            },
             JqErrorKind::Reshaped => PipelineError {
                 kind: PipelineErrorKind::Edits,
                 message: format!(

@@ -11,6 +11,7 @@ mod reset;
 mod start;
 
 use klog::client::ShareConsumer;
+use klog::internal::records::jq::interrupt_long_evaluations;
 
 use super::exec::runner::Runner;
 use super::options::{AUTO_COMMIT, Options};
@@ -67,7 +68,7 @@ pub fn run(
     let group =
         Group { name: &share.group, config: GroupConfig::new(&entries, share.discards_failed) };
     let consumer = session.block_on(ShareConsumer::join(&session.client, &share.group, &topics))?;
-    let shutdown = Shutdown::install(out)?;
+    let shutdown = Shutdown::install_with(out, interrupt_long_evaluations)?;
     let mut queue = Queue::new(&session.client, consumer, group, topics, options, shutdown, out);
     session.block_on(async {
         let result = match runner {
