@@ -1,8 +1,13 @@
 //! Generates the tables of `docs/configuration.md` from the config keys.
 
+use std::collections::BTreeMap;
+
 use klog::internal::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
 
 use super::markdown::{check_generated, code, escape, heading, row};
+
+/// Precedes the reason in the description of a key that has no effect.
+const IGNORED: &str = " Ignored. ";
 
 #[test]
 fn config_reference_is_up_to_date() {
@@ -17,7 +22,47 @@ fn tables() -> String {
         ("Group configs", Scope::Group, "Inherits from"),
     ] {
         text.push_str(&heading(title, &["Key", "Description", "Values", "Default", column]));
-        text.extend(keys(scope).map(key_row));
+        let used = keys(scope).filter(|key| !key.doc.contains(IGNORED) && !is_plain_default(key));
+        text.extend(used.map(key_row));
+    }
+
+    let mut ignored: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for key in [Scope::Broker, Scope::Topic, Scope::Group].into_iter().flat_map(keys) {
+        if let Some((_, reason)) = key.doc.split_once(IGNORED) {
+            let names = ignored.entry(reason).or_default();
+            if !names.contains(&key.name) {
+                names.push(key.name);
+            }
+        }
+    }
+    text.push_str(&heading("Ignored configs", &["Keys", "Reason"]));
+    for (reason, names) in ignored {
+        text.push_str(&row(&[code_list(names.into_iter()), escape(reason)]));
+    }
+    text
+}
+
+/// Whether a broker key needs no row, because that of the key which inherits from it says the same.
+fn is_plain_default(key: &Key) -> bool {
+    [(Scope::Topic, "topic"), (Scope::Group, "group")].into_iter().any(|(scope, word)| {
+        keys(scope).any(|heir| {
+            key.doc == format!("Default for the {word} config {}.", heir.name)
+                && key.dynamic == (scope == Scope::Topic)
+                && valid_values(key) == valid_values(heir)
+                && default_value(key) == default_value(heir)
+        })
+    })
+}
+
+/// Returns the description without a unit that the key's name has.
+fn description(key: &Key) -> String {
+    let mut text = escape(key.doc);
+    for (suffix, unit) in [(".ms", "milliseconds"), (".seconds", "seconds"), (".bytes", "bytes")] {
+        if key.name.ends_with(suffix) {
+            for end in [".", ";"] {
+                text = text.replace(&format!(", in {unit}{end}"), end);
+            }
+        }
     }
     text
 }
@@ -27,7 +72,7 @@ fn key_row(key: &Key) -> String {
         Scope::Broker => String::from(if key.dynamic { "yes" } else { "no" }),
         Scope::Topic | Scope::Group => code_list(key.synonyms.iter().map(|synonym| synonym.name)),
     };
-    row(&[code(key.name), escape(key.doc), valid_values(key), default_value(key), last])
+    row(&[code(key.name), description(key), valid_values(key), default_value(key), last])
 }
 
 fn default_value(key: &Key) -> String {
