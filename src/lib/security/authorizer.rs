@@ -458,4 +458,60 @@ mod tests {
         acls.remove(&rule);
         assert!(reads(&acls, "t") && acls.is_empty());
     }
+
+    #[test]
+    fn a_change_copies_only_its_neighbours() {
+        let acl = |user: u32, topic: &str| {
+            Acl::parse_for_test(&format!("allow u{user} * read topic {topic}"))
+        };
+        let mut before = Acls::default();
+        for number in 0..2000 {
+            before.insert(&acl(0, &format!("t{number}")));
+            before.insert(&acl(number, "*"));
+        }
+        let mut after = before.clone();
+        after.insert(&acl(2000, "*"));
+        after.remove(&acl(0, "t7"));
+        let addresses = |acls: &Acls| -> BTreeSet<usize> {
+            let by_name = &acls.literal[&ResourceKind::Topic];
+            let names = by_name.keys().map(|name| name.as_ptr().addr());
+            let rules = by_name.values().flatten().map(|rule| rule.principal.as_ptr().addr());
+            names.chain(rules).collect()
+        };
+        let copied_count = addresses(&after).difference(&addresses(&before)).count();
+        assert!((1..100).contains(&copied_count), "{copied_count}");
+    }
+
+    /// The sets are large enough for lookups to cross the nodes of the index.
+    #[test]
+    fn lookups_match_a_scan() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut random_acl = || {
+            let name: String = (0..random.usize(1..7)).map(|_| random.char('a'..='c')).collect();
+            let prefix = if random.bool() { "…" } else { "" };
+            let user = random.u8(..100);
+            Acl::parse_for_test(&format!("allow u{user} * read topic {name}{prefix}"))
+        };
+        let mut acls = Acls::default();
+        let mut all: BTreeSet<Acl> = (0..2000).map(|_| random_acl()).collect();
+        for acl in &all {
+            acls.insert(acl);
+        }
+        for _ in 0..300 {
+            let probe = random_acl();
+            acls.remove(&probe);
+            all.remove(&probe);
+            let name = Some(probe.name.clone());
+            let applying = AclFilter { name, pattern: PatternFilter::Match, ..Default::default() };
+            let entries = acls.entries_for(ResourceKind::Topic, &probe.name).flatten();
+            assert_eq!(entries.count(), all.iter().filter(|acl| applying.fits(acl)).count());
+
+            let principal = Some(probe.rule.principal.clone());
+            let of_user = AclFilter { principal, ..applying.clone() };
+            for filter in [of_user, AclFilter { pattern: PatternFilter::Any, ..applying }] {
+                let found: BTreeSet<Acl> = acls.find(&filter).collect();
+                assert!(found.iter().eq(all.iter().filter(|acl| filter.fits(acl))), "{filter:?}");
+            }
+        }
+    }
 }

@@ -323,6 +323,15 @@ impl Run {
             restored.apply(record);
         }
         assert_eq!(restored, self.image, "a snapshot rebuilds the image");
+        let unsettled = self.image.partitions().filter(|(_, _, partition)| {
+            partition.leader.is_none() || !partition.elr.is_empty() || partition.is_reassigning()
+        });
+        assert!(self.image.unsettled_partitions().eq(unsettled));
+        assert_eq!(self.image.partitions_count(), self.image.partitions().count());
+        for (replicas, count) in self.image.replica_lists() {
+            let same = self.image.partitions().filter(|(_, _, it)| it.replicas == replicas);
+            assert_eq!(same.count(), count);
+        }
         let min_of = |topic: &Topic| {
             topic.settings["min.insync.replicas"].parse::<usize>().expect("a number")
         };

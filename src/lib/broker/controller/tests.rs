@@ -4,6 +4,7 @@
 //! `UPDATE_EXPECT=1` rewrites the expectations with the actual output.
 
 mod elections;
+mod sharing;
 
 use std::fmt::Write as _;
 

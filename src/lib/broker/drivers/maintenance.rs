@@ -24,6 +24,10 @@ const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(1);
 /// partition, and small segments roll constantly.
 const FLUSH_CLOSED_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The minimum interval between rounds that remove the files of deleted partitions. Each round
+/// rewrites a checkpoint of all partitions, so deletions in quick succession must share one.
+const REMOVAL_INTERVAL: Duration = Duration::from_millis(250);
+
 /// How often free heap memory is returned to the operating system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -173,6 +177,7 @@ impl Maintenance {
                 tokio::time::sleep(backoff::STORAGE_FAILURE).await;
                 self.partitions.remove_later(left);
             }
+            tokio::time::sleep(REMOVAL_INTERVAL).await;
         }
     }
 

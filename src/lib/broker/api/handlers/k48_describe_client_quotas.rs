@@ -44,8 +44,13 @@ pub async fn handle(
     };
 
     let image = cx.node.image();
-    let matching =
-        image.access().quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict));
+    let quotas = &image.access().quotas;
+    let matching: Vec<_> = match only_entity(&wanted) {
+        Some(entity) if request.strict => quotas.get_key_value(&entity).into_iter().collect(),
+        Some(_) | None => {
+            quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict)).collect()
+        }
+    };
     let entry = |(entity, limits): (&QuotaEntity, &BTreeMap<QuotaKey, Quota>)| ResponseEntry {
         entity: entity
             .parts()
@@ -60,9 +65,19 @@ pub async fn handle(
             .collect(),
     };
     DescribeClientQuotasResponse {
-        entries: Some(matching.map(entry).collect()),
+        entries: Some(matching.into_iter().map(entry).collect()),
         ..DescribeClientQuotasResponse::default()
     }
+}
+
+/// Returns the one entity that a strict filter can match, or `None` if it has a wildcard.
+fn only_entity(filter: &BTreeMap<&str, Match>) -> Option<QuotaEntity> {
+    let part = |kind: &str| match filter.get(kind) {
+        None => Some(None),
+        Some(Match::Exactly(name)) => Some(Some(name.clone())),
+        Some(Match::Any) => None,
+    };
+    Some(QuotaEntity { user: part("user")?, client_id: part("client-id")?, ip: part("ip")? })
 }
 
 fn matches(entity: &QuotaEntity, filter: &BTreeMap<&str, Match>, strict: bool) -> bool {

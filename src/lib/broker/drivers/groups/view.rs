@@ -121,3 +121,63 @@ fn rules(
         assignment_interval_ms: number("consumer.assignment.interval.ms"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::broker::controller::{Partition, Record};
+    use crate::types::{PartitionIndex, TopicId, TopicName};
+
+    fn id(number: u128) -> TopicId {
+        TopicId::from_bytes(number.to_be_bytes())
+    }
+
+    fn topic(name: &str, number: u128) -> Record {
+        Record::Topic { name: TopicName::new(name).expect("a name"), id: id(number) }
+    }
+
+    fn setting(resource: Resource, name: &str, value: Option<&str>) -> Record {
+        Record::Setting { resource, name: name.to_owned(), value: value.map(str::to_owned) }
+    }
+
+    #[test]
+    fn an_updated_view_equals_a_new_one_and_shares_other_topics() {
+        let config = Arc::new(BrokerConfig::default());
+        let none = Settings::new();
+        let update = |built: &BuiltView, image: &ClusterImage| {
+            let cluster = image.settings(&Resource::Cluster);
+            let view =
+                built.updated(image, &config, &Layers { node: &none, cluster, fixed: &none });
+            let config = Some(Arc::clone(&config));
+            BuiltView { image: Arc::new(image.clone()), config, view: Arc::new(view) }
+        };
+        let mut image = ClusterImage::default();
+        for number in 0..500 {
+            image.apply(&topic(&format!("t{number}"), number));
+        }
+        let mut built = update(&BuiltView::default(), &image);
+
+        let index = PartitionIndex::new(0).expect("an index");
+        let session =
+            |value| setting(Resource::Group("g".to_owned()), "consumer.session.timeout.ms", value);
+        for records in [
+            vec![topic("new", 500)],
+            vec![Record::Partition { topic: id(1), index, partition: Partition::default() }],
+            vec![Record::RemoveTopic { id: id(2) }],
+            vec![Record::RemoveTopic { id: id(3) }, topic("t3", 501)],
+            vec![session(Some("50000"))],
+            vec![setting(Resource::Cluster, "group.consumer.assignment.interval.ms", Some("7"))],
+            vec![session(None)],
+        ] {
+            for record in &records {
+                image.apply(record);
+            }
+            let next = update(&built, &image);
+            assert!(next.view != built.view, "{records:?}");
+            assert!(next.view == update(&BuiltView::default(), &image).view, "{records:?}");
+            let address = |view: &ClusterView| view.name(id(250)).map(std::ptr::from_ref);
+            assert_eq!(address(&next.view), address(&built.view), "{records:?}");
+            built = next;
+        }
+    }
+}

@@ -277,8 +277,7 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Updates the contents of the files from the partitions that have changed, or from all if the
-    /// table has.
+    /// Updates the contents of the files from the partitions that are new or have changed.
     fn collect_offsets(&self, state: &mut State, table: &Arc<Table>) {
         let is_same_table = state.table.ptr_eq(&Arc::downgrade(table));
         let replica = |tp: &TopicPartition| {
@@ -295,14 +294,16 @@ impl Checkpoints {
                     file.set(tp, Some(*offset));
                 }
             }
-            changed.extend(table.partitions().cloned());
+            // Every open log has a high watermark entry, unless it is new.
+            let [_, _, FileContents { offsets: known, .. }, _] = &state.files;
+            changed.extend(table.partitions().filter(|it| !known.contains_key(it.tp())).cloned());
         }
 
         for partition in changed {
-            let offsets = partition.take_offsets();
             // Skip a partition that is not in this table. It has been deleted, or belongs to a
-            // later table.
+            // later table, whose checkpoint must still find it changed.
             if replica(partition.tp()).is_some_and(|current| Arc::ptr_eq(current, &partition)) {
+                let offsets = partition.take_offsets();
                 for (which, file) in FILES.into_iter().zip(&mut state.files) {
                     file.set(partition.tp(), offsets.and_then(|offsets| entry(which, offsets)));
                 }

@@ -81,3 +81,29 @@ impl Table {
         Some(topic)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_snapshot_copies_few_entries() {
+        let id = |number: u128| TopicId::from_bytes(number.to_be_bytes());
+        let topic = |number| {
+            let name = TopicName::new(&format!("t{number}")).expect("a name");
+            Topic { name, id: id(number), partitions: vec![None] }
+        };
+        let mut before = Table::default();
+        for number in 0..5000 {
+            before.insert(topic(number));
+        }
+        let mut after = before.clone();
+        after.insert(topic(5000));
+        after.remove(id(7));
+        // Each of the two maps holds one reference to a topic that was not copied.
+        let copied_count = before.topics().filter(|topic| Arc::strong_count(topic) > 2).count();
+        assert!(copied_count < 200, "{copied_count}");
+        assert!(before.topic("t7").is_some() && before.topic_by_id(id(5000)).is_none());
+        assert!(after.topic("t7").is_none() && after.topic_by_id(id(5000)).is_some());
+    }
+}

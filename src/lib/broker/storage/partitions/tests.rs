@@ -2,7 +2,7 @@
 
 use crate::broker::controller::Record;
 use crate::broker::drivers::coordinators::CoordinatorLog;
-use crate::broker::log::{EndTxn, ValidBatch};
+use crate::broker::log::{Checkpoint, EndTxn, ValidBatch};
 use crate::broker::replica::Acks;
 use crate::broker::storage::partition::{FetcherAction, LeaderFetchResult};
 use crate::protocol::records::{BatchBuilder, BatchOptions, ProducerStamp};
@@ -510,4 +510,55 @@ fn directory_of_a_sole_replica_assigned_elsewhere_is_kept() {
     assert!(
         start(dir.path(), &image).notices().take().iter().any(|notice| notice.contains("-stray"))
     );
+}
+
+/// Adds the topic `t<number>` with one partition on this node.
+fn create_numbered(image: &mut ClusterImage, number: u8) {
+    let name = TopicName::new(&format!("t{number}")).expect("a name");
+    let index = PartitionIndex::new(0).expect("a number");
+    let partition = image.topic("t").and_then(|topic| topic.partition(index)).expect("t exists");
+    let record = Record::Partition { topic: id(number), index, partition: partition.clone() };
+    image.apply(&Record::Topic { name, id: id(number) });
+    image.apply(&record);
+}
+
+#[test]
+fn a_change_and_its_checkpoint_leave_other_topics_alone() {
+    let (_dir, mut image, partitions) = filled();
+    for number in 2..60 {
+        create_numbered(&mut image, number);
+    }
+    with_target(&image, |target| partitions.follow(target)).expect("follows");
+    partitions.checkpoint_watermarks().expect("checkpoints");
+    let idle = partition(&partitions);
+    let visits_count = idle.visits_count();
+
+    image.apply(&Record::RemoveTopic { id: id(2) });
+    create_numbered(&mut image, 60);
+    create_numbered(&mut image, 61);
+    with_target(&image, |target| partitions.follow(target)).expect("follows");
+    partitions.checkpoint_watermarks().expect("checkpoints");
+
+    assert_eq!(idle.visits_count(), visits_count);
+    let table = partitions.table();
+    assert_eq!((table.replicas_count(), table.partitions().count()), (60, 60));
+    let stored = partitions.dir().read_checkpoint(Checkpoint::HighWatermark).expect("reads");
+    let open: BTreeSet<&TopicPartition> = table.partitions().map(|it| it.tp()).collect();
+    assert!(stored.keys().eq(open));
+}
+
+/// A periodic checkpoint takes the table before it waits for the lock of the files.
+#[test]
+fn a_checkpoint_with_an_old_table_does_not_hide_later_offsets() {
+    let (_dir, mut image, partitions) = filled();
+    let old = partitions.table();
+    recreate_topic(&mut image);
+    with_target(&image, |target| partitions.follow(target)).expect("follows");
+    partitions.checkpoint_watermarks().expect("checkpoints");
+    let new = partition(&partitions);
+    append(&new, 2);
+    partitions.shared.checkpoints.write_offsets(&old).expect("checkpoints");
+    partitions.checkpoint_watermarks().expect("checkpoints");
+    let stored = partitions.dir().read_checkpoint(Checkpoint::HighWatermark).expect("reads");
+    assert_eq!(stored.get(new.tp()).copied(), Offset::new(2));
 }
