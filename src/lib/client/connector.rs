@@ -18,7 +18,7 @@ use crate::host::net::TcpStream;
 use crate::net::dial::{Rank, dial, no_addresses, race, resolve};
 use crate::net::socks::SocksProxy;
 use crate::os::socket::{Keepalive, set_keepalive};
-use crate::security::tls::connect_tls;
+use crate::security::tls::{connect_tls, explain};
 use crate::types::backoff;
 
 /// glibc gives each of up to three name servers five seconds.
@@ -208,7 +208,9 @@ async fn handshake(
             connect_tls(stream, address, &config.security.tls_client()),
         )
         .await;
-        let stream = secured.map_err(|_| expired("no TLS handshake"))?.map_err(failed)?;
+        let secured =
+            secured.unwrap_or_else(|_| Err(timed_out("no TLS handshake", config.connect_timeout)));
+        let stream = secured.map_err(|source| tls_error(address, source))?;
         Connection::start(stream, |stream| stream.get_ref().0.set_zero_linger(), address, &config)
     } else {
         Connection::start(stream, TcpStream::set_zero_linger, address, &config)
@@ -232,11 +234,18 @@ fn set_socket_options(stream: &TcpStream, config: &ClientConfig) -> io::Result<(
 }
 
 fn connect_error(address: &str, source: io::Error) -> ClientError {
-    // Only the TLS handshake reads from the broker before the connection is established.
-    let is_eof = source.kind() == io::ErrorKind::UnexpectedEof;
-    let cause =
-        ConnectFailure::from_io(&source).or(is_eof.then_some(ConnectFailure::TlsHandshakeClosed));
+    let cause = ConnectFailure::from_io(&source);
     ClientError::Connect { address: address.to_owned(), source, cause }
+}
+
+fn tls_error(address: &str, source: io::Error) -> ClientError {
+    let cause = ConnectFailure::from_io(&source).unwrap_or(match source.kind() {
+        io::ErrorKind::UnexpectedEof => ConnectFailure::TlsHandshakeClosed,
+        io::ErrorKind::InvalidInput => ConnectFailure::TlsFiles,
+        _ => ConnectFailure::Tls,
+    });
+    let address = address.to_owned();
+    ClientError::Connect { address, source: explain(source), cause: Some(cause) }
 }
 
 fn timed_out(what: &str, after: Duration) -> io::Error {

@@ -6,7 +6,7 @@ use std::io;
 use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
 use crate::net::socks::{ProxyError, ProxyFailure};
-use crate::security::tls::CaUsedAsEndEntity;
+use crate::security::tls::{CaUsedAsEndEntity, TlsError, UnsupportedAlgorithm};
 
 /// Why a connection failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +29,10 @@ pub enum ConnectFailure {
     ClientCertificateRejected,
     /// The server sent any other fatal TLS alert.
     TlsAlert,
+    /// TLS failed for another reason, or the handshake timed out.
+    Tls,
+    /// The keystore or the truststore for brokers cannot be loaded.
+    TlsFiles,
     /// The truststore for the OAuth token endpoint cannot be loaded.
     TrustStore,
     /// The SOCKS5 proxy cannot be reached or used.
@@ -53,6 +57,8 @@ pub enum CertificateProblem {
     Expired,
     /// The validity period has not begun.
     NotYetValid,
+    /// Its chain has a signature or a key that the client cannot verify.
+    UnsupportedAlgorithm,
     /// Any other reason.
     Other,
 }
@@ -97,7 +103,11 @@ impl ConnectFailure {
             return Some(ConnectFailure::Reset);
         }
         let inner = error.get_ref()?;
-        match inner.downcast_ref() {
+        let explained = inner.downcast_ref::<TlsError>().map(|error| &error.0);
+        match explained.or(inner.downcast_ref()) {
+            Some(error) if UnsupportedAlgorithm::of_error(error).is_some() => {
+                Some(ConnectFailure::Certificate(CertificateProblem::UnsupportedAlgorithm))
+            }
             Some(rustls::Error::InvalidCertificate(error)) => {
                 Some(ConnectFailure::Certificate(certificate_problem(error)))
             }
@@ -105,7 +115,7 @@ impl ConnectFailure {
                 Some(ConnectFailure::ClientCertificateRejected)
             }
             Some(rustls::Error::AlertReceived(_)) => Some(ConnectFailure::TlsAlert),
-            Some(_) => None,
+            Some(_) => Some(ConnectFailure::Tls),
             // The HTTP client wraps errors to name the proxy.
             None => ConnectFailure::from_io(inner.source()?.downcast_ref()?),
         }
@@ -143,6 +153,7 @@ fn rejects_certificate(alert: AlertDescription) -> bool {
             | AlertDescription::CertificateUnknown
             | AlertDescription::CertificateUnobtainable
             | AlertDescription::UnknownCA
+            | AlertDescription::UnsupportedCertificate
     )
 }
 

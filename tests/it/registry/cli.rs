@@ -248,7 +248,7 @@ fn https_with_a_private_ca_and_a_client_certificate() {
         )
     };
     get(&["ca.location=tls/self-signed.pem"])
-        .assert_failure(1, &["UnknownIssuer", "schema.registry.ssl.ca.location"]);
+        .assert_failure(1, &["unknown issuer", "schema.registry.ssl.ca.location"]);
     get(&["ca.location=tls/ca.pem"]).assert_failure(1, &["cannot reach"]);
     let all = [
         "truststore.location=tls/trust.jks",

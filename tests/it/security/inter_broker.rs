@@ -144,7 +144,7 @@ fn plaintext_untrusted_and_misnamed_nodes_cannot_connect() {
     let mut controller = pair.start(1, &tls("broker", "ca"));
     for (configs, expected) in [
         (String::new(), "accepts only TLS"),
-        (tls("localhost", "self-signed"), "UnknownIssuer"),
+        (tls("localhost", "self-signed"), "unknown issuer"),
         (tls("localhost", "ca"), "not valid for name"),
     ] {
         let warning = pair.fail_to_join(&configs);

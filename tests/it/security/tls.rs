@@ -13,6 +13,7 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 
+use crate::support::node::startup_error;
 use crate::support::tls::{file, key_store, pem};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
@@ -78,13 +79,50 @@ fn check_through(proxy: ServerConfig, properties: &[&str], expected: &str) {
         output.status.success() == expected.is_empty() && stderr.contains(expected),
         "{properties:?}: {stderr}"
     );
+    assert!(!stderr.contains("start a broker") && !stderr.contains('{'), "{stderr}");
+}
+
+#[test]
+fn unsupported_algorithm_of_a_broker_certificate_is_named() {
+    for (name, trusted, expected) in [
+        ("sha512", "self-signed", "signed with ecdsa-with-SHA512, which klog does not support"),
+        ("old-sha512", "self-signed", "signed with ecdsa-with-SHA512"),
+        ("by-p521", "p521", "a key of type P-521, which klog does not support"),
+        ("old-by-p521", "p521", "a key of type P-521"),
+        // The hint says so.
+        ("sha512", "sha512", ""),
+    ] {
+        let trusted = format!("ssl.ca.location={}", pem(trusted));
+        check_through(server_config(name, "localhost", &TLS13, false), &[&trusted], expected);
+    }
+}
+
+#[test]
+fn broker_names_the_unsupported_algorithm_of_its_key_and_of_a_client() {
+    let dir = tempfile::tempdir().unwrap();
+    let own = format!("ssl.keystore.location={}", key_store(dir.path(), "p521"));
+    let data = dir.path().join("data");
+    let arguments = ["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap(), "--set", &own];
+    let stderr = startup_error(&arguments);
+    assert!(stderr.contains("unsupported private key (P-521); create a"), "{stderr}");
+
+    let own = format!("ssl.keystore.location={}", key_store(dir.path(), "localhost"));
+    let trusted = format!("ssl.truststore.location={}", pem("self-signed"));
+    let node =
+        Node::start_with(&["--set", &own, "--set", &trusted, "--set", "ssl.client.auth=required"]);
+    let certificate = format!("ssl.certificate.location={}", pem("sha512"));
+    let key = format!("ssl.key.location={}", pem("localhost-key"));
+    let output =
+        klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], "");
+    check_output(&output, "requires a trusted client certificate");
+    node.wait_for_log("rejected a client's certificate: it is signed with ecdsa-with-SHA512");
 }
 
 #[test]
 fn client_verifies_the_broker_certificate() {
     let authorities = format!("ssl.ca.location={}", pem("ca"));
     check("localhost", false, &[&authorities], "");
-    check("localhost", false, &[&format!("ssl.ca.location={}", pem("client"))], "UnknownIssuer");
+    check("localhost", false, &[&format!("ssl.ca.location={}", pem("client"))], "unknown issuer");
     // A self-signed certificate is accepted only if it is itself in the trust store.
     check("self-signed", false, &[&format!("ssl.ca.location={}", pem("self-signed"))], "");
     check(
@@ -106,7 +144,7 @@ fn x509_v1_certificate_is_accepted_only_with_its_key() {
         check_through(
             server_config("old", "client", version, false),
             &[&authorities],
-            "BadSignature",
+            "bad signature",
         );
     }
 }

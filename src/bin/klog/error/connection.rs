@@ -8,6 +8,9 @@ use klog::client::{
 const NO_BROKER: &str = "start a broker with 'klog serve' or a local cluster with 'klog \
      cluster up', or connect to other brokers with -b HOST:PORT";
 
+pub const INSPECT_TLS: &str = "see what the server offers with 'openssl s_client -connect \
+     HOST:PORT'; klog needs TLS 1.2 or 1.3, and an RSA, P-256, P-384 or Ed25519 key";
+
 pub const PROXY_DOWN: &str = "start the proxy, for example with 'ssh -N -D PORT BASTION', or \
      correct --proxy (proxy.url in a profile)";
 
@@ -24,9 +27,12 @@ fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
              or SASL_SSL"
         }
         ConnectFailure::TlsHandshakeClosed => {
-            "the listener may not use TLS, or offers no ECDHE cipher with GCM or ChaCha20: try -X \
-             security.protocol=PLAINTEXT or SASL_PLAINTEXT"
+            "the listener may not use TLS: try -X security.protocol=PLAINTEXT or SASL_PLAINTEXT; \
+             if it does, it needs an ECDHE cipher with GCM or ChaCha20, and an RSA, P-256, P-384 \
+             or Ed25519 key (not P-521)"
         }
+        ConnectFailure::TlsAlert | ConnectFailure::Tls => INSPECT_TLS,
+        ConnectFailure::TlsFiles => "correct the file, or the ssl.* property that names it",
         ConnectFailure::DnsTimeout => {
             "the DNS lookup timed out: check /etc/resolv.conf, or pass an IP address to -b"
         }
@@ -40,7 +46,7 @@ fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
         ConnectFailure::Certificate(problem) => certificate_hint(problem),
         ConnectFailure::ClientCertificateRejected => {
             "the broker requires a trusted client certificate: set -X ssl.keystore.location=FILE, \
-             or ssl.certificate.location and ssl.key.location"
+             or ssl.certificate.location and ssl.key.location; if one is set, see the broker's log"
         }
         ConnectFailure::Proxy => PROXY_DOWN,
         ConnectFailure::ProxyTarget => {
@@ -56,13 +62,17 @@ fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
 
 /// Returns the hint for a broker that failed after a bootstrap broker had responded.
 pub fn advertised_hint(cause: Option<ConnectFailure>) -> &'static str {
-    let of_route = cause.filter(|cause| {
-        matches!(
+    // A broker that is stopping also closes or resets connections, and -b cannot help with DNS.
+    let specific = cause.filter(|cause| {
+        !matches!(
             cause,
-            ConnectFailure::Proxy | ConnectFailure::ProxyTarget | ConnectFailure::MappedAddress
+            ConnectFailure::Closed
+                | ConnectFailure::TlsHandshakeClosed
+                | ConnectFailure::Reset
+                | ConnectFailure::DnsTimeout
         )
     });
-    of_route.and_then(connect_hint).unwrap_or(
+    specific.and_then(connect_hint).unwrap_or(
         "the broker is down, or its advertised address is unreachable from here: check \
          advertised.listeners or 'klog serve --advertise'",
     )
@@ -77,6 +87,10 @@ fn certificate_hint(problem: CertificateProblem) -> &'static str {
         CertificateProblem::SelfSigned => {
             "the broker's certificate is self-signed: to trust it, pass a copy with -X \
              ssl.ca.location=FILE"
+        }
+        CertificateProblem::UnsupportedAlgorithm => {
+            "if only a CA's key or signature is unsupported, trust the broker's certificate \
+             itself: pass a copy with -X ssl.ca.location=FILE"
         }
         CertificateProblem::WrongName => "the host name in -b must match the broker's certificate",
         CertificateProblem::Expired => "renew the broker's certificate, or check the system clock",
@@ -125,6 +139,15 @@ pub fn token_hint(cause: Option<CredentialFailure>) -> &'static str {
              ~/.aws/credentials, klog needs the AWS CLI version 2"
         }
         Some(CredentialFailure::Endpoint(ConnectFailure::Proxy)) => PROXY_DOWN,
+        Some(CredentialFailure::Endpoint(ConnectFailure::Certificate(
+            CertificateProblem::UnsupportedAlgorithm,
+        ))) => {
+            "if only a CA's key or signature is unsupported, trust the endpoint's certificate \
+             itself: pass a copy with -X https.ca.location=FILE"
+        }
+        Some(CredentialFailure::Endpoint(ConnectFailure::TlsAlert | ConnectFailure::Tls)) => {
+            INSPECT_TLS
+        }
         Some(CredentialFailure::Endpoint(
             ConnectFailure::Certificate(_) | ConnectFailure::TrustStore,
         )) => "set the CA certificate of the token endpoint with -X https.ca.location=FILE",

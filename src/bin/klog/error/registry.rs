@@ -1,10 +1,10 @@
 //! Maps schema registry errors to failure codes and hints.
 
-use klog::client::ConnectFailure;
+use klog::client::{CertificateProblem, ConnectFailure};
 use klog::internal::registry::RegistryError;
 
 use super::Failure;
-use super::connection::PROXY_DOWN;
+use super::connection::{INSPECT_TLS, PROXY_DOWN};
 
 const CHECK_URL: &str = "check the registry URL; -v shows where it is configured";
 
@@ -13,6 +13,10 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
     match error {
         RegistryError::Unreachable { cause, .. } => {
             failed("registry_unreachable").hint(match cause {
+                Some(ConnectFailure::Certificate(CertificateProblem::UnsupportedAlgorithm)) => {
+                    "if only a CA's key or signature is unsupported, trust the registry's \
+                     certificate itself: pass a copy with -X schema.registry.ssl.ca.location=FILE"
+                }
                 Some(ConnectFailure::Certificate(_)) => {
                     "the host name must match the certificate; set its CA with -X \
                      schema.registry.ssl.ca.location=FILE"
@@ -31,6 +35,7 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
                     "set the CA certificate of the token endpoint with -X \
                      schema.registry.https.ca.location=FILE"
                 }
+                Some(ConnectFailure::TlsAlert | ConnectFailure::Tls) => INSPECT_TLS,
                 Some(ConnectFailure::Proxy) => PROXY_DOWN,
                 _ => {
                     "check bearer.auth.issuer.endpoint.url, .client.id, .client.secret and .scope, \

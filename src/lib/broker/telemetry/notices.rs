@@ -13,6 +13,7 @@ use crate::broker::peer::HandshakeError;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::host::Instant;
 use crate::protocol::api::ApiKey;
+use crate::security::tls::UnsupportedAlgorithm;
 use crate::security::{AclOperation, Requester, ResourceKind};
 use crate::types::limits::{
     DENIALS_LOG_PERIOD, DENIALS_LOGGED_MAX, DENIALS_LOGGED_PER_USER_MAX, LOG_LINES_QUEUED_MAX,
@@ -171,6 +172,8 @@ pub(crate) enum Notice {
     NoListener { id: BrokerId, name: String },
     #[error("closed a client connection: {0}; repeats are not logged")]
     ConnectionClosed(CloseReason),
+    #[error("rejected a client's certificate: {0}; repeats are not logged")]
+    ClientAlgorithm(UnsupportedAlgorithm),
     #[error(
         "reached the limit of {0} connections: new clients wait (max.connections, capped at three \
          quarters of ulimit -n)"
@@ -226,7 +229,9 @@ impl Notice {
             Notice::TlsReloadFailed(_) => (Level::WARN, "tls_reload_failed"),
             Notice::FirstUserSkipped(_) => (Level::WARN, "first_user_skipped"),
             Notice::NoListener { .. } => (Level::WARN, "listener_missing"),
-            Notice::ConnectionClosed(_) => (Level::WARN, "connection_closed"),
+            Notice::ConnectionClosed(_) | Notice::ClientAlgorithm(_) => {
+                (Level::WARN, "connection_closed")
+            }
             Notice::ConnectionLimit(_) => (Level::WARN, "connection_limit"),
             Notice::ResourceLimit { .. } => (Level::WARN, "resource_limit"),
             Notice::ListenFailed { .. } => (Level::ERROR, "listen_failed"),
@@ -291,7 +296,7 @@ pub(crate) enum CloseReason {
     NoTls,
     #[error(
         "the TLS handshake failed: the client does not trust this node's certificate, its own was \
-         rejected, or its TLS version is too old"
+         rejected or has an unsupported key such as P-521, or its TLS version is too old"
     )]
     Handshake,
     #[error("no rule in ssl.principal.mapping.rules matches its certificate")]

@@ -19,6 +19,7 @@ use crate::client::{ConnectFailure, lock};
 use crate::host;
 use crate::protocol::api::ApiKey;
 use crate::protocol::codec::{Reader, Wire};
+use crate::security::tls::explain;
 use crate::types::limits;
 
 /// A plain or TLS socket.
@@ -99,7 +100,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Transport<S> {
                 Err(error) = read_responses(reader, state) => error,
                 Err(error) = write_requests(writer, &mut queue, state) => error,
             };
-            state.fail(&error);
+            state.fail(&explain(error));
         };
         host::spawn(run.boxed()).abort_handle()
     }

@@ -25,7 +25,7 @@ use self::socks::SocksConnector;
 use self::tls::TlsConnector;
 use super::socks::SocksProxy;
 use crate::security::Password;
-use crate::security::tls::{TlsClientConfig, tls_config, trust};
+use crate::security::tls::{TlsClientConfig, explain, tls_config, trust};
 use crate::types::backoff::Backoff;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -323,7 +323,7 @@ fn into_io(error: ureq::Error, timeout: Duration) -> io::Error {
             format!("no connection within {} s", CONNECT_TIMEOUT.as_secs())
         }
         ureq::Error::Timeout(_) => format!("no response within {} s", timeout.as_secs_f64()),
-        error => return error.into_io(),
+        error => return explain(error.into_io()),
     };
     io::Error::new(io::ErrorKind::TimedOut, message)
 }

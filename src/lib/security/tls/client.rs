@@ -1,8 +1,8 @@
 //! The client side of TLS: the handshake, and verification of the server's certificate and host
 //! name.
 
+use std::io;
 use std::sync::Arc;
-use std::{fmt, io};
 
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -152,38 +152,25 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// webpki's error for a server that presents a CA certificate. rustls hides webpki's error type, so
-/// this wrapper makes the case recognizable. It prints like the original.
-pub struct CaUsedAsEndEntity(OtherError);
+/// Replaces webpki's error for a server that presents a CA certificate, whose type rustls hides.
+#[derive(Debug, thiserror::Error)]
+#[error("a CA certificate is used as a server's")]
+pub struct CaUsedAsEndEntity;
 
 impl CaUsedAsEndEntity {
     fn tag(error: Error, end_entity: &CertificateDer<'_>) -> Error {
         match error {
             // webpki checks the basic constraints before it looks for an issuer, so this is the
             // error that a CA certificate gets.
-            Error::InvalidCertificate(CertificateError::Other(other))
+            Error::InvalidCertificate(CertificateError::Other(_))
                 if trust::parsed(end_entity).is_some_and(|parsed| parsed.is_ca()) =>
             {
-                CertificateError::Other(OtherError(Arc::new(CaUsedAsEndEntity(other)))).into()
+                CertificateError::Other(OtherError(Arc::new(CaUsedAsEndEntity))).into()
             }
             error => error,
         }
     }
 }
-
-impl fmt::Debug for CaUsedAsEndEntity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&self.0.0, f)
-    }
-}
-
-impl fmt::Display for CaUsedAsEndEntity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.0, f)
-    }
-}
-
-impl std::error::Error for CaUsedAsEndEntity {}
 
 /// Verifies the host name. As in Java, the subject's common name is used if no alternative name
 /// applies (RFC 6125, section 6.4.4).

@@ -15,6 +15,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
 
+use super::algorithms::key_type;
 use super::decrypted::DecryptedCache;
 use super::jks;
 use super::trust::{self, TrustedCertificates};
@@ -28,8 +29,8 @@ const KEY_PASSWORD: &str = "ssl.key.password";
 const ENCRYPTED: &str = "ENCRYPTED PRIVATE KEY-----";
 const UNKNOWN_FORMAT: &str = "not a PEM, PKCS #12 or JKS file; convert other Java keystores with \
      'keytool -importkeystore -deststoretype PKCS12'";
-const UNSUPPORTED_KEY: &str = "unsupported private key: RSA keys must have 2048 to 4096 bits, and \
-     EC keys must use P-256 or P-384";
+const SUPPORTED_KEYS: &str =
+    "create a certificate with an RSA (2048 to 4096 bits), P-256, P-384 or Ed25519 key";
 const UNSUPPORTED_CIPHER: &str =
     "unsupported private key encryption; convert the key with 'openssl pkcs8 -topk8 -in FILE'";
 
@@ -157,16 +158,16 @@ impl KeyStore {
             Content::Certificate(der) => (vec![der.into()], pem_key()?),
         };
 
-        let key = trust::provider()
-            .key_provider
-            .load_private_key(key)
-            .map_err(|_| failed(UNSUPPORTED_KEY.to_owned()))?;
-
-        // rustls does not make this check for an X.509 v1 certificate.
         let own = certificates
             .first()
             .and_then(|der| trust::parsed(der))
             .ok_or_else(|| failed("no certificate found".to_owned()))?;
+        let key = trust::provider().key_provider.load_private_key(key).map_err(|_| {
+            let kind = key_type(&own);
+            failed(format!("unsupported private key ({kind}); {SUPPORTED_KEYS}"))
+        })?;
+
+        // rustls does not make this check for an X.509 v1 certificate.
         if key.public_key().is_some_and(|public| public.as_ref() != own.public_key().raw) {
             return Err(failed(format!(
                 "the first certificate does not match the private key in {}",
@@ -339,7 +340,7 @@ fn limits() -> Pkcs12Limits {
 fn pem_certificates(pem: &str) -> Result<Certificates, String> {
     CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<_, _>>()
-        .map_err(|error| error.to_string())
+        .map_err(|_| "a PEM certificate is truncated or not valid Base64".to_owned())
 }
 
 /// Wraps an encrypted key in a PKCS #12 store (RFC 7292, section 4). The PKCS #12 parser supports

@@ -9,8 +9,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use der::Decode as _;
-use der::asn1::AnyRef;
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use tokio_rustls::rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
@@ -18,6 +16,8 @@ use tokio_rustls::rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
 };
 use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
+
+use super::algorithms::{UnsupportedAlgorithm, key_algorithm};
 
 /// Java rejects handshake messages over 32 KiB.
 const SUBJECTS_BYTES_MAX: usize = 30_000;
@@ -114,11 +114,27 @@ impl TrustedCertificates {
         if self.certificates.contains(end_entity) {
             return verify_dates(&certificate, now);
         }
-        if certificate.version() != X509Version::V1 || !certificate.extensions().is_empty() {
-            return verify_chain();
-        }
-        // A v1 certificate has no extensions to check. Only rustls can apply name constraints, so a
-        // CA that has them is not accepted here.
+        let is_v1 = certificate.version() == X509Version::V1 && certificate.extensions().is_empty();
+        let result = if is_v1 { self.verify_v1(&certificate, now) } else { verify_chain() };
+
+        // An algorithm that cannot be verified may look like a forgery.
+        let Err(Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        )) = result
+        else {
+            return result;
+        };
+        let issuer = self.all().find(|it| it.subject().as_raw() == certificate.issuer().as_raw());
+        let Some(issuer) = issuer else { return result };
+        let supported = algorithms().all;
+        UnsupportedAlgorithm::of_key(&issuer, supported)
+            .or_else(|| UnsupportedAlgorithm::of_signature(&certificate, end_entity, supported))
+            .map_or(result, |algorithm| Err(algorithm.into()))
+    }
+
+    /// A v1 certificate has no extensions to check. Only rustls can apply name constraints, so a CA
+    /// that has them is not accepted here.
+    fn verify_v1(&self, certificate: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
         let has_signed = |authority: X509Certificate<'_>| {
             let is_its_issuer = authority.subject().as_raw() == certificate.issuer().as_raw();
             let may_sign = is_authority(&authority) && !is_constrained(&authority);
@@ -129,7 +145,7 @@ impl TrustedCertificates {
                 && verify_signature(&authority, algorithms().all, message, signature)
         };
         if self.all().any(has_signed) {
-            verify_dates(&certificate, now)
+            verify_dates(certificate, now)
         } else {
             Err(CertificateError::UnknownIssuer.into())
         }
@@ -143,7 +159,8 @@ pub fn verify_tls12(
     signed: &DigitallySignedStruct,
 ) -> SignatureResult {
     let Some(certificate) = parse_v1(end_entity) else {
-        return crypto::verify_tls12_signature(message, end_entity, signed, &algorithms());
+        return crypto::verify_tls12_signature(message, end_entity, signed, &algorithms())
+            .map_err(|error| blame_key(end_entity, error));
     };
     let of_scheme = algorithms()
         .mapping
@@ -153,7 +170,7 @@ pub fn verify_tls12(
     if verify_signature(&certificate, of_scheme, message, signed.signature()) {
         Ok(HandshakeSignatureValid::assertion())
     } else {
-        Err(CertificateError::BadSignature.into())
+        Err(blame_key(end_entity, CertificateError::BadSignature.into()))
     }
 }
 
@@ -163,7 +180,7 @@ pub fn verify_tls13(
     end_entity: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
 ) -> SignatureResult {
-    match parse_v1(end_entity) {
+    let result = match parse_v1(end_entity) {
         Some(certificate) => crypto::verify_tls13_signature_with_raw_key(
             message,
             &certificate.public_key().raw.into(),
@@ -171,7 +188,14 @@ pub fn verify_tls13(
             &algorithms(),
         ),
         None => crypto::verify_tls13_signature(message, end_entity, signed, &algorithms()),
-    }
+    };
+    result.map_err(|error| blame_key(end_entity, error))
+}
+
+/// Replaces the error of a handshake signature if the certificate's key is the reason.
+fn blame_key(end_entity: &CertificateDer<'_>, error: Error) -> Error {
+    let key = parsed(end_entity).and_then(|it| UnsupportedAlgorithm::of_key(&it, algorithms().all));
+    key.map_or(error, Error::from)
 }
 
 pub(super) fn parsed(der: &[u8]) -> Option<X509Certificate<'_>> {
@@ -230,14 +254,9 @@ fn verify_signature(
     signature: &[u8],
 ) -> bool {
     let key = signer.public_key();
-    let Some(kind) =
-        Vec::<AnyRef<'_>>::from_der(key.raw).ok().and_then(|parts| parts.first().copied())
-    else {
-        return false;
-    };
-    let mut of_kind = algorithms
-        .iter()
-        .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == kind.value());
+    let kind = key_algorithm(signer);
+    let mut of_kind =
+        algorithms.iter().filter(|algorithm| Some(algorithm.public_key_alg_id().as_ref()) == kind);
     of_kind.any(|algorithm| {
         algorithm.verify_signature(&key.subject_public_key.data, message, signature).is_ok()
     })

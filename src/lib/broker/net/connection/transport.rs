@@ -7,12 +7,13 @@ use std::sync::Arc;
 use bytes::{BufMut as _, BytesMut};
 use nix::sys::socket::MsgFlags;
 use tokio::io::Interest;
-use tokio_rustls::rustls::{ServerConfig, ServerConnection};
+use tokio_rustls::rustls::{self, ServerConfig, ServerConnection};
 
 use crate::broker::state::tls::HANDSHAKE_RECORD;
-use crate::broker::telemetry::notices::{CloseReason, Notices};
+use crate::broker::telemetry::notices::{CloseReason, Notice, Notices};
 use crate::host::net::TcpStream;
 use crate::os::socket::try_send_parts;
+use crate::security::tls::UnsupportedAlgorithm;
 
 use super::outbox::{Chunk, Outbox, SendStatus};
 
@@ -26,6 +27,16 @@ pub fn oversized_frame_reason(prefix: [u8; 4]) -> CloseReason {
         CloseReason::Tls
     } else {
         CloseReason::FrameTooLarge
+    }
+}
+
+fn log_failed_handshake(error: &rustls::Error, notices: &Notices) {
+    match UnsupportedAlgorithm::of_error(error) {
+        // The client chooses the algorithm, so it is no part of the key.
+        Some(algorithm) => {
+            notices.log_once_per("client algorithm".to_owned(), &Notice::ClientAlgorithm(algorithm))
+        }
+        None => notices.log_closed(CloseReason::Handshake),
     }
 }
 
@@ -116,7 +127,7 @@ impl Transport {
                 read => {
                     read?;
                     if let Err(error) = tls.process_new_packets() {
-                        notices.log_closed(CloseReason::Handshake);
+                        log_failed_handshake(&error, notices);
                         // Send the TLS alert.
                         let _ = tls.write_tls(&mut SocketIo(&socket));
                         return Err(io::Error::new(io::ErrorKind::InvalidData, error));

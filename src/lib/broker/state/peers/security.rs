@@ -19,7 +19,7 @@ use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::host::net::TcpStream;
 use crate::security::Authorizer;
-use crate::security::tls::{connect_tls_with, invalid_input};
+use crate::security::tls::{connect_tls_with, explain, invalid_input};
 use crate::types::BrokerId;
 
 use super::IncomingPeer;
@@ -117,7 +117,10 @@ impl PeerSecurity {
             let info = peer::initiate(&mut stream, id, class, config).await?;
             Ok((PeerConnection::over_tls(stream, id, gate), info))
         };
-        let connected = handshake.await;
+        let connected = match handshake.await {
+            Err(PeerError::Io(error)) => Err(PeerError::Io(explain(error))),
+            connected => connected,
+        };
 
         match &connected {
             Ok((_, info)) if class == PeerConnectionClass::Raft => {
