@@ -9,6 +9,7 @@ use crate::client::try_concurrently;
 use crate::cluster::faults::requests::node_failed;
 use crate::cluster::monitor::probe;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, State};
+use crate::os::sys::Ports;
 use crate::protocol::api::k30030_describe_fetches::{
     DescribeFetchesRequest, DescribeFetchesResponse, ResponseConnection, ResponseMember,
 };
@@ -42,6 +43,8 @@ pub struct ConsumerFetch {
     pub client_id: String,
     /// The client's address as in a group's description: `/127.0.0.1`.
     pub client_host: String,
+    /// The ports of the connection, from the client's side.
+    pub ports: Ports,
     /// The partition.
     pub tp: TopicPartition,
     /// The offset that the consumer asked for. It has received everything before it.
@@ -73,6 +76,8 @@ pub struct MemberAssignments {
     pub client_id: String,
     /// The client's address.
     pub client_host: String,
+    /// The ports of the connection of its last assignment or heartbeat, if that is still open.
+    pub ports: Option<Ports>,
     /// The time of the first assignment.
     pub first_at: WallMs,
     /// The time of the last assignment.
@@ -104,7 +109,8 @@ pub async fn consumer_fetches(
         let of_users = response.connections.iter().filter(|it| it.client_id != LAUNCHER_CLIENT_ID);
         report.client_ids.extend(of_users.clone().map(|it| it.client_id.clone()));
         report.fetches.extend(of_users.flat_map(|connection| fetches_of(node, connection)));
-        report.members.extend(response.members.into_iter().map(assignments_of));
+        let open: BTreeSet<Ports> = response.connections.iter().map(ports_of).collect();
+        report.members.extend(response.members.into_iter().map(|it| assignments_of(it, &open)));
     }
     Ok(report)
 }
@@ -137,6 +143,7 @@ fn fetches_of(
             node,
             client_id: connection.client_id.clone(),
             client_host: connection.client_host.clone(),
+            ports: ports_of(connection),
             tp: TopicPartition { topic, partition: PartitionIndex::new(partition.index)? },
             fetch_offset: partition.fetch_offset,
             has_failed: partition.has_failed,
@@ -147,8 +154,14 @@ fn fetches_of(
     })
 }
 
-fn assignments_of(member: ResponseMember) -> MemberAssignments {
+fn ports_of(connection: &ResponseConnection) -> Ports {
+    Ports { local: connection.client_port, remote: connection.node_port }
+}
+
+fn assignments_of(member: ResponseMember, open: &BTreeSet<Ports>) -> MemberAssignments {
+    let ports = Ports { local: member.client_port, remote: member.node_port };
     MemberAssignments {
+        ports: open.contains(&ports).then_some(ports),
         member_id: member.member_id,
         client_id: member.client_id,
         client_host: member.client_host,

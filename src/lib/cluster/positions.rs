@@ -2,13 +2,15 @@
 //! cannot miss a later record.
 //!
 //! The evidence is a Fetch request that arrived after the member's last assignment, had not expired
-//! when the wait began, and whose connection is open. Fetch names no group, so it is matched by
-//! client id and host. If it could be another consumer's, it is none.
+//! when the wait began, and whose connection is open. Fetch names no group, so `attribution.rs`
+//! decides whether it is the member's.
+
+mod attribution;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::time::SystemTime;
 
+use self::attribution::{Evidence, Processes, Rival, is_client};
 use crate::client::{
     Client, ClientError, GroupInfo, GroupKind, GroupMember, Isolation, OffsetSpec,
 };
@@ -17,7 +19,6 @@ use crate::cluster::{Cluster, ClusterError, Home};
 use crate::types::{TopicName, TopicPartition, WallMs};
 
 const STABLE: &str = "Stable";
-const DISTINCT_IDS: &str = "give each consumer a distinct client.id";
 
 /// The repeated check of one group on a local cluster.
 #[derive(Debug)]
@@ -29,6 +30,7 @@ pub struct PositionCheck {
     seen: Option<(GroupInfo, WallMs)>,
     started_at: WallMs,
     partitions: Vec<TopicPartition>,
+    processes: Processes,
 }
 
 /// The member that each partition is assigned to.
@@ -38,7 +40,8 @@ impl PositionCheck {
     /// Prepares to check `topics`, or all topics of the group if there are none.
     pub fn new(home: Home, topics: Vec<TopicName>) -> PositionCheck {
         let started_at = SystemTime::now().into();
-        PositionCheck { home, topics, seen: None, started_at, partitions: Vec::new() }
+        let processes = Processes::default();
+        PositionCheck { home, topics, seen: None, started_at, partitions: Vec::new(), processes }
     }
 
     /// Returns the partitions in the last check.
@@ -120,7 +123,7 @@ impl PositionCheck {
     }
 
     async fn without_fetch(
-        &self,
+        &mut self,
         client: &Client,
         group: &GroupInfo,
         owners: &Owners<'_>,
@@ -131,132 +134,87 @@ impl PositionCheck {
             // A node may be stopping.
             Err(error) => return Ok(vec![error.to_string()]),
         };
+        let earliest: Vec<_> =
+            owners.keys().map(|tp| ((*tp).clone(), OffsetSpec::Earliest)).collect();
+        let mut starts = Vec::new();
+        for (tp, start) in
+            client.admin().list_offsets(&earliest, Isolation::ReadUncommitted).await?
+        {
+            starts.push((tp, start?.offset.unwrap_or_default().get()));
+        }
         let mut fetches: BTreeMap<&TopicPartition, Vec<&ConsumerFetch>> = BTreeMap::new();
         for fetch in &report.fetches {
             fetches.entry(&fetch.tp).or_default().push(fetch);
         }
 
-        let earliest: Vec<_> =
-            owners.keys().map(|tp| ((*tp).clone(), OffsetSpec::Earliest)).collect();
-        let starts = client.admin().list_offsets(&earliest, Isolation::ReadUncommitted).await?;
-        let mut missing = Vec::new();
-        for (tp, start) in starts {
-            let start = start?.offset.unwrap_or_default();
-            let Some(member) = owners.get(&tp) else { continue };
-            let fetches = fetches.remove(&tp).unwrap_or_default();
-            let client_id = &member.client_id;
-            let reason = match attribute(&fetches, member, &report, seen_at) {
-                Attribution::None => {
-                    format!("client '{client_id}' has not fetched it since its assignment")
-                }
-                Attribution::Ambiguous => {
-                    format!("another consumer has the client id '{client_id}'; {DISTINCT_IDS}")
-                }
-                Attribution::Member(fetch)
-                    if fetch.has_failed || fetch.fetch_offset < start.get() =>
-                {
-                    format!("client '{client_id}' cannot read at offset {}", fetch.fetch_offset)
-                }
-                Attribution::Member(fetch) if !fetch.lasts_until(self.started_at) => {
-                    format!("client '{client_id}' has stopped fetching it")
-                }
-                Attribution::Member(_) => continue,
+        let started_at = self.started_at;
+        let unproven = |processes: &Processes, others: &[(GroupInfo, FetchReport)]| {
+            let evidence = Evidence { group, report: &report, processes, seen_at, started_at };
+            let reason = |(tp, start): &(TopicPartition, i64)| {
+                let owner = owners.get(tp)?;
+                let fetches = fetches.get(tp).map_or(&[][..], Vec::as_slice);
+                let reason =
+                    evidence.missing(owner, fetches, *start, &rivals(others, owner, tp))?;
+                Some(format!("{tp}: {reason}"))
             };
-            missing.push(format!("{tp}: {reason}"));
+            starts.iter().filter_map(reason).collect::<Vec<_>>()
+        };
+        let missing = unproven(&self.processes, &[]);
+        if !missing.is_empty() {
+            return Ok(missing);
         }
 
-        if missing.is_empty() {
-            return shared_with_other_groups(client, &group.group, owners).await;
+        // A wait polls often, so it looks at other groups only once they can matter.
+        let (listed, errors) = client.admin().list_groups().await?;
+        if let Some((_, error)) = errors.into_iter().next() {
+            return Ok(vec![format!("cannot list the other groups: {error}")]);
         }
-        Ok(missing)
+        let active = listed.into_iter().filter(|it| {
+            it.group != group.group
+                && it.kind != GroupKind::Share
+                && it.state.as_deref() != Some("Empty")
+        });
+        let names: Vec<String> = active.map(|listing| listing.group).collect();
+        let mut others = Vec::new();
+        for (name, other) in client.admin().describe_groups(&names).await? {
+            let other = other?;
+            let is_namesake = |it: &GroupMember| {
+                group.members.iter().any(|own| is_client(own, &it.client_id, &it.host))
+            };
+            if !other.is_of_consumers() || !other.members.iter().any(is_namesake) {
+                continue;
+            }
+            match self.report(&name).await {
+                Ok(report) => others.push((other, report)),
+                Err(error) => return Ok(vec![error.to_string()]),
+            }
+        }
+        Ok(unproven(&self.processes, &others))
     }
 
-    async fn report(&self, group: &str) -> Result<FetchReport, ClusterError> {
+    async fn report(&mut self, group: &str) -> Result<FetchReport, ClusterError> {
         let state = Cluster::peek(&self.home)?;
-        consumer_fetches(&self.home, &state, Some(group)).await
+        let report = consumer_fetches(&self.home, &state, Some(group)).await?;
+        self.processes.look_up(&report);
+        Ok(report)
     }
 }
 
-/// Whose fetches a partition has had since its assignment.
-enum Attribution<'a> {
-    /// None with the member's client id.
-    None,
-    /// Some with the member's client id are not the member's.
-    Ambiguous,
-    /// Only the member's. This is the latest.
-    Member(&'a ConsumerFetch),
-}
-
-/// Matches the fetches of one partition with its owner. `seen_at` is after the assignment.
-fn attribute<'a>(
-    fetches: &[&'a ConsumerFetch],
-    member: &GroupMember,
-    report: &FetchReport,
-    seen_at: WallMs,
-) -> Attribution<'a> {
-    // A coordinator's assignment times end with its process.
-    let is_recorded = |at: WallMs| report.complete_since.is_some_and(|since| at > since);
-    let of_member = report.members.iter().filter(|it| it.member_id == member.id);
-    let assigned_at = match of_member.map(|it| it.last_at).max() {
-        Some(at) if is_recorded(at) => at,
-        Some(at) => at.max(seen_at),
-        None => seen_at,
-    };
-
-    let is_candidate = |fetch: &&ConsumerFetch| {
-        fetch.received_at > assigned_at && is_client(member, &fetch.client_id, &fetch.client_host)
-    };
-    let candidates: Vec<_> = fetches.iter().copied().filter(is_candidate).collect();
-    let Some(latest) = candidates.iter().copied().max_by_key(|fetch| fetch.received_at) else {
-        return Attribution::None;
-    };
-
-    // A consumer keeps its connections when it gets a new member id, so former members count too.
-    let of_client =
-        report.members.iter().filter(|it| is_client(member, &it.client_id, &it.client_host));
-    let joined_at = of_client.map(|it| it.first_at).min();
-    let began_before_joining = candidates.iter().any(|fetch| {
-        is_recorded(fetch.fetching_since) && joined_at.is_some_and(|at| fetch.fetching_since < at)
-    });
-    // A consumer fetches a partition on one connection to each node.
-    let nodes: BTreeSet<_> = candidates.iter().map(|fetch| fetch.node).collect();
-    if began_before_joining || nodes.len() < candidates.len() {
-        return Attribution::Ambiguous;
-    }
-    Attribution::Member(latest)
-}
-
-/// Describes the partitions that a member of another group may fetch with the owner's client id.
-async fn shared_with_other_groups(
-    client: &Client,
-    group: &str,
-    owners: &Owners<'_>,
-) -> Result<Vec<String>, ClientError> {
-    let admin = client.admin();
-    let (listed, errors) = admin.list_groups().await?;
-    if let Some((_, error)) = errors.into_iter().next() {
-        return Ok(vec![format!("cannot list the other groups: {error}")]);
-    }
-    let active = listed.into_iter().filter(|it| {
-        it.group != group && it.kind != GroupKind::Share && it.state.as_deref() != Some("Empty")
-    });
-    let names: Vec<String> = active.map(|listing| listing.group).collect();
-
-    let mut missing = Vec::new();
-    for (name, other) in admin.describe_groups(&names).await? {
-        let other = other?;
-        for (tp, owner) in owners {
-            let mut namesakes =
-                other.members.iter().filter(|it| is_client(owner, &it.client_id, &it.host));
-            if other.is_of_consumers() && namesakes.any(|member| may_fetch(&other, member, tp)) {
-                missing.push(format!(
-                    "{tp}: a member of group '{name}' has the client id '{}'; {DISTINCT_IDS}",
-                    owner.client_id
-                ));
+/// Returns the members of other groups that may fetch `tp` with the client id of its owner.
+fn rivals<'a>(
+    others: &'a [(GroupInfo, FetchReport)],
+    owner: &GroupMember,
+    tp: &TopicPartition,
+) -> Vec<Rival<'a>> {
+    let mut rivals = Vec::new();
+    for (group, report) in others {
+        for member in &group.members {
+            if is_client(owner, &member.client_id, &member.host) && may_fetch(group, member, tp) {
+                rivals.push(Rival { group, member, report });
             }
         }
     }
-    Ok(missing)
+    rivals
 }
 
 /// During a rebalance, a description may lack a member's partitions and its subscription.
@@ -275,13 +233,4 @@ async fn without_start_offset(
     let offsets = client.admin().share_group_offsets(&group.group).await?;
     let unset = owners.keys().filter(|tp| offsets.get(tp).is_none_or(|it| it.start.is_none()));
     Ok(unset.map(|tp| format!("{tp}: the group has no start offset yet")).collect())
-}
-
-/// One client may reach `localhost` over both IPv4 and IPv6.
-fn is_client(member: &GroupMember, client_id: &str, host: &str) -> bool {
-    let is_loopback = |host: &str| {
-        host.trim_start_matches('/').parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-    };
-    member.client_id == client_id
-        && (member.host == host || (is_loopback(&member.host) && is_loopback(host)))
 }

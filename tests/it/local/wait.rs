@@ -162,45 +162,76 @@ fn wait_for_a_group_without_members_names_what_it_checked() {
 }
 
 #[test]
-fn fetch_that_could_be_another_consumers_is_no_evidence() {
+fn fetch_that_began_before_the_member_joined_is_no_evidence() {
     let sandbox = start();
     let both = fetch(&[0, 1], 0);
+    // An earlier test has used the group.
+    join(&sandbox, "g").leave();
     let mut earlier = connect(&sandbox);
     earlier.call(11, &both);
     let _member = join(&sandbox, "g");
-    assert_missing(&sandbox, &[NOT_FETCHED]);
     earlier.call(11, &both);
-    assert_missing(&sandbox, &["another consumer", "distinct client.id"]);
+    assert_missing(&sandbox, &[NOT_FETCHED]);
 
-    drop(earlier);
     let mut own = connect(&sandbox);
     own.call(11, &both);
-    sandbox.run("group wait g --ready").assert_success();
+    check(&sandbox).assert_success();
+}
 
-    let other = join(&sandbox, "other");
-    assert_missing(&sandbox, &["a member of group 'other'", "distinct client.id"]);
-    other.leave();
+#[test]
+fn each_member_of_another_group_accounts_for_one_fetch() {
+    let sandbox = start();
+    let fetching = || {
+        let mut conn = connect(&sandbox);
+        conn.call(11, &fetch(&[0, 1], 0));
+        conn
+    };
+    let _before = (join(&sandbox, "before"), fetching());
+    let _member = join(&sandbox, "g");
+    let after = join(&sandbox, "after");
+    let _first = fetching();
+    assert_missing(&sandbox, &["may be those of a member of group 'after'"]);
+    let second = fetching();
     check(&sandbox).assert_success();
 
-    let mut later = connect(&sandbox);
-    later.call(11, &both);
-    assert_missing(&sandbox, &["another consumer"]);
+    drop(second);
+    assert_missing(&sandbox, &["group 'after'"]);
+    // A member that has crashed is still in its group.
+    drop(after);
+    check(&sandbox).assert_success();
+}
+
+#[test]
+fn fetch_of_another_process_is_no_evidence() {
+    let sandbox = start();
+    let _member = join(&sandbox, "g");
+    sandbox.produce("t -p 0", "a\n");
+    let words = ["consume", "t", "-o", "start", "-X", "client.id=by hand"];
+    let mut other = ConsumeProcess::spawn(&mut sandbox.command(&words));
+    other.expect("a");
+    assert_missing(&sandbox, &["t-0", "t-1", NOT_FETCHED]);
+
+    let mut own = connect(&sandbox);
+    own.call(11, &fetch(&[0, 1], 0));
+    check(&sandbox).assert_success();
 }
 
 #[test]
 fn consumer_that_starts_at_the_end_gets_the_record_after_ready() {
     let sandbox = start();
+    // All have the default client id, and keep reading.
+    let mut others = vec![spawn(&sandbox, "consume t")];
     for (group, flags) in [
         ("classic", "-o end -X group.protocol=classic -g"),
         ("consumer", "-o end -X group.protocol=consumer -g"),
         ("share", "--share"),
     ] {
-        let mut consumer =
-            spawn(&sandbox, &format!("consume t -X client.id={group} {flags} {group}"));
+        let mut consumer = spawn(&sandbox, &format!("consume t {flags} {group}"));
         sandbox.run(&format!("group wait {group} --ready")).assert_success();
         sandbox.produce("t", group);
-        let mut lines = BufReader::new(consumer.0.stdout.take().unwrap()).lines();
+        let mut lines = BufReader::new(consumer.0.stdout.as_mut().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap() == group));
+        others.push(consumer);
     }
 }
 

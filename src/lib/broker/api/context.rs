@@ -35,6 +35,8 @@ pub struct Context {
     pub is_librdkafka: Arc<AtomicBool>,
     /// The client's IP address in Kafka's format: `/127.0.0.1`.
     pub client_host: Arc<str>,
+    /// The port at the client's end of a client connection.
+    pub client_port: u16,
     /// The local address of the connection, which the client is evidently able to reach.
     pub local_addr: SocketAddr,
     /// The server name that the client requested with TLS SNI, which the certificate is valid for.
@@ -67,6 +69,7 @@ impl Context {
             client_id: "".into(),
             is_librdkafka: Arc::default(),
             client_host: format!("/{}", from.to_canonical()).into(),
+            client_port: 0,
             local_addr,
             local_name: None,
             is_internal: false,
@@ -81,15 +84,27 @@ impl Context {
         self.node.quotas.in_force() && !self.is_authenticating
     }
 
-    /// Returns the client's id and host.
+    /// Returns the client's id and connection.
     pub(crate) fn client_name(&self) -> ClientName {
-        ClientName { id: Arc::clone(&self.client_id), host: Arc::clone(&self.client_host) }
+        ClientName {
+            id: Arc::clone(&self.client_id),
+            host: Arc::clone(&self.client_host),
+            port: self.client_port,
+            node_port: self.local_addr.port(),
+        }
     }
 
     /// On a local cluster, records that this client gets a new assignment as a member of `group`.
     pub(crate) fn record_assignment(&self, group: &str, member: &str) {
         if let Some(history) = &self.node.fetch_history {
             history.record_assignment(group, member, self.client_name(), self.node.clock().wall());
+        }
+    }
+
+    /// On a local cluster, records that this client has sent a heartbeat as a member of `group`.
+    pub(crate) fn record_heartbeat(&self, group: &str, member: &str) {
+        if let Some(history) = &self.node.fetch_history {
+            history.record_member(group, member, self.client_name());
         }
     }
 

@@ -78,6 +78,7 @@ pub async fn serve(
     };
     drop(settings);
     let mut cx = Context::of_client(node, listener, peer.ip(), local_addr);
+    cx.client_port = peer.port();
     let mut transport = match &cx.listener.tls {
         None => Transport::new(stream, None),
         Some(tls) => {

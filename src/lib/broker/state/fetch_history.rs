@@ -77,9 +77,11 @@ impl FetchHistory {
             client_id: client.id.to_string(),
             client_host: client.host.to_string(),
             first_ms: now.0,
-            last_ms: now.0,
+            ..ResponseMember::default()
         });
         entry.last_ms = now.0;
+        entry.client_port = client.port;
+        entry.node_port = client.node_port;
 
         if assignments.members.len() > MEMBERS_MAX
             && let Some(oldest_ms) = assignments.members.values().map(|it| it.last_ms).min()
@@ -89,16 +91,18 @@ impl FetchHistory {
         }
     }
 
-    /// Records that a client has been a member since before this history began.
-    pub fn record_earlier_member(&self, group: &str, member: &str, client: ClientName) {
-        let assignments = self.assignments.locked();
-        let since = assignments.complete_since;
-        let is_known = assignments.members.contains_key(&(group.to_owned(), member.to_owned()));
-        drop(assignments);
-
-        if !is_known {
-            self.record_assignment(group, member, client, since);
+    /// Records the connection that a member uses. If the member is unknown, it has been one since
+    /// before this history began.
+    pub fn record_member(&self, group: &str, member: &str, client: ClientName) {
+        let mut assignments = self.assignments.locked();
+        if let Some(known) = assignments.members.get_mut(&(group.to_owned(), member.to_owned())) {
+            known.client_port = client.port;
+            known.node_port = client.node_port;
+            return;
         }
+        let since = assignments.complete_since;
+        drop(assignments);
+        self.record_assignment(group, member, client, since);
     }
 
     /// Returns the fetches of all open connections, and the assignment times of `group`.
@@ -122,13 +126,17 @@ impl FetchHistory {
     }
 }
 
-/// All that a Fetch request and a group member have in common.
+/// The sender of a request.
 #[derive(Clone, Default)]
 pub struct ClientName {
     /// The client id.
     pub id: Arc<str>,
     /// The address in Kafka's format: `/127.0.0.1`.
     pub host: Arc<str>,
+    /// The port at the client's end of the connection.
+    pub port: u16,
+    /// The port at this end.
+    pub node_port: u16,
 }
 
 /// The parameters of one Fetch request.
@@ -239,6 +247,8 @@ impl ConnectionFetches {
             is_read_committed: self.last.is_read_committed,
             max_wait_ms: self.last.max_wait_ms,
             partitions: partitions.collect(),
+            client_port: self.last.client.port,
+            node_port: self.last.client.node_port,
         }
     }
 }

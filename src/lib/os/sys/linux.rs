@@ -17,7 +17,7 @@ use nix::sys::socket::Backlog;
 use nix::sys::stat::{major, minor};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::{MemoryUse, ProcessState};
+use super::{MemoryUse, Ports, ProcessState};
 
 /// Whether `SO_REUSEADDR` lets one socket listen on a specific address and another on the wildcard
 /// address, with the same port.
@@ -403,22 +403,50 @@ pub fn sockets_of(pid: i32) -> Vec<RawFd> {
     sockets(pid).into_iter().map(|(descriptor, _)| descriptor).collect()
 }
 
+/// Returns the processes that have the `wanted` connections open, if their descriptors are visible
+/// to us. A connection has several after a `fork`.
+pub fn connection_holders(wanted: &[Ports]) -> Vec<(Ports, i32)> {
+    let mut connections = tcp_sockets(STATE_ESTABLISHED);
+    connections.retain(|(ports, _)| wanted.contains(ports));
+    let mut holders = Vec::new();
+    if connections.is_empty() {
+        return holders;
+    }
+    for pid in all_pids() {
+        for (_, own) in sockets(pid) {
+            let held = connections.iter().filter(|(_, inode)| *inode == own);
+            holders.extend(held.map(|(ports, _)| (*ports, pid)));
+        }
+    }
+    holders
+}
+
+/// The states of a socket in `/proc/net/tcp`.
+const STATE_ESTABLISHED: &str = "01";
+const STATE_LISTEN: &str = "0A";
+
 /// Returns the port and inode of every listening TCP socket on this machine.
 fn listening() -> Vec<(u16, u64)> {
+    tcp_sockets(STATE_LISTEN).into_iter().map(|(ports, inode)| (ports.local, inode)).collect()
+}
+
+/// Returns the ports and inode of every TCP socket on this machine that is in `state`.
+fn tcp_sockets(state: &str) -> Vec<(Ports, u64)> {
     let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
         .map(|path| fs::read_to_string(path).unwrap_or_default());
-    tables.iter().flat_map(|table| table.lines()).filter_map(parse_listening).collect()
+    let lines = tables.iter().flat_map(|table| table.lines());
+    lines.filter_map(|line| parse_tcp_socket(line, state)).collect()
 }
 
 /// Parses a line of `/proc/net/tcp`, such as `0: 0100007F:2384 00000000:0000 0A … uid timeout
-/// inode`. State 0A is LISTEN.
-fn parse_listening(line: &str) -> Option<(u16, u64)> {
+/// inode`, if the socket is in `state`.
+fn parse_tcp_socket(line: &str, state: &str) -> Option<(Ports, u64)> {
     let fields: Vec<&str> = line.split_whitespace().collect();
-    let (_, port) = fields.get(1)?.rsplit_once(':')?;
-    if *fields.get(3)? != "0A" {
+    if *fields.get(3)? != state {
         return None;
     }
-    Some((u16::from_str_radix(port, 16).ok()?, fields.get(9)?.parse().ok()?))
+    let port = |index: usize| u16::from_str_radix(fields.get(index)?.rsplit_once(':')?.1, 16).ok();
+    Some((Ports { local: port(1)?, remote: port(2)? }, fields.get(9)?.parse().ok()?))
 }
 
 /// Returns the descriptor and inode of each socket that a process has open.
@@ -532,9 +560,10 @@ mod tests {
     fn parses_proc_net_tcp() {
         let line = "   3: 0100007F:2384 00000000:0000 0A 00000000:00000000 00:00000000 \
              00000000     0        0 77310 1 0";
-        assert_eq!(parse_listening(line), Some((9092, 77310)));
-        assert_eq!(parse_listening(&line.replace(" 0A ", " 01 ")), None);
-        assert_eq!(parse_listening("  sl  local_address rem_address   st"), None);
+        let listener = (Ports { local: 9092, remote: 0 }, 77310);
+        assert_eq!(parse_tcp_socket(line, STATE_LISTEN), Some(listener));
+        assert_eq!(parse_tcp_socket(line, STATE_ESTABLISHED), None);
+        assert_eq!(parse_tcp_socket("  sl  local_address rem_address   st", STATE_LISTEN), None);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use nix::sys::socket::Backlog;
 use nix::unistd::{Pid, getpgrp, getsid, tcgetpgrp};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::{MemoryUse, ProcessState};
+use super::{MemoryUse, Ports, ProcessState};
 
 pub const ALLOWS_OVERLAPPING_LISTENERS: bool = true;
 pub const BACKLOG_MAX: Backlog = Backlog::MAXCONN;
@@ -47,10 +47,13 @@ const SOCKET_BYTES: usize = 792; // C: sizeof(struct socket_fdinfo)
 const SOCKET_KIND: usize = 256; // C: offsetof(struct socket_fdinfo, psi.soi_kind)
 // C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_ini.insi_lport)
 const SOCKET_PORT: usize = 268;
+// C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_ini.insi_fport)
+const SOCKET_REMOTE_PORT: usize = 264;
 // C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_state)
 const SOCKET_STATE: usize = 344;
 const KIND_TCP: u32 = 2; // C: SOCKINFO_TCP
 const STATE_LISTEN: u32 = 1; // C: TSI_S_LISTEN
+const STATE_ESTABLISHED: u32 = 4; // C: TSI_S_ESTABLISHED
 
 /// Pids are below this, so it also bounds the number of processes.
 const PIDS_MAX: usize = 100_000;
@@ -226,7 +229,19 @@ pub fn port_holder(port: u16) -> Option<i32> {
 }
 
 pub fn listeners_of(pid: i32) -> Vec<(RawFd, u16)> {
-    let listener = |descriptor| {
+    let listeners = tcp_sockets(pid, STATE_LISTEN).into_iter();
+    listeners.map(|(descriptor, ports)| (descriptor, ports.local)).collect()
+}
+
+pub fn connection_holders(wanted: &[Ports]) -> Vec<(Ports, i32)> {
+    let of_process =
+        |pid| tcp_sockets(pid, STATE_ESTABLISHED).into_iter().map(move |(_, ports)| (ports, pid));
+    all_pids().flat_map(of_process).filter(|(ports, _)| wanted.contains(ports)).collect()
+}
+
+/// Returns the descriptor and ports of each TCP socket of a process that is in `state`.
+fn tcp_sockets(pid: i32, state: u32) -> Vec<(RawFd, Ports)> {
+    let socket = |descriptor| {
         let mut info = [0u8; SOCKET_BYTES];
         // SAFETY: the call writes at most the given number of bytes.
         let len = unsafe {
@@ -238,13 +253,13 @@ pub fn listeners_of(pid: i32) -> Vec<(RawFd, u16)> {
                 size_in_bytes(&info),
             )
         };
-        let is_listener = len > 0
-            && word(&info, SOCKET_KIND) == KIND_TCP
-            && word(&info, SOCKET_STATE) == STATE_LISTEN;
-        is_listener
-            .then(|| (descriptor, u16::from_be_bytes([info[SOCKET_PORT], info[SOCKET_PORT + 1]])))
+        let is_wanted =
+            len > 0 && word(&info, SOCKET_KIND) == KIND_TCP && word(&info, SOCKET_STATE) == state;
+        let port = |at: usize| u16::from_be_bytes([info[at], info[at + 1]]);
+        let ports = Ports { local: port(SOCKET_PORT), remote: port(SOCKET_REMOTE_PORT) };
+        is_wanted.then_some((descriptor, ports))
     };
-    sockets_of(pid).into_iter().filter_map(listener).collect()
+    sockets_of(pid).into_iter().filter_map(socket).collect()
 }
 
 pub fn sockets_of(pid: i32) -> Vec<RawFd> {

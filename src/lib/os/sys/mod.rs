@@ -72,6 +72,15 @@ pub enum ProcessState {
     Gone,
 }
 
+/// The ports of a TCP socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ports {
+    /// The socket's own port.
+    pub local: u16,
+    /// The peer's port, or 0 for a listener.
+    pub remote: u16,
+}
+
 /// The resident memory of a process.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemoryUse {

@@ -19,6 +19,8 @@ message! {
         is_read_committed: bool => 0..,
         max_wait_ms: i32 => 0..,
         partitions: Vec<ResponsePartition> => 0..,
+        client_port: u16 => 0..; tag 0,
+        node_port: u16 => 0..; tag 1,
     }
     /// The last fetch of a partition, and the start of the unbroken series of fetches that it ends.
     ResponsePartition {
@@ -29,12 +31,15 @@ message! {
         first_ms: i64 => 0..,
         last_ms: i64 => 0..,
     }
-    /// When a member, which may have left since, got its first and its last assignment.
+    /// When a member, which may have left since, got its first and its last assignment. The
+    /// ports are those of the connection of its last assignment or heartbeat.
     ResponseMember {
         member_id: String => 0..,
         client_id: String => 0..,
         client_host: String => 0..,
         first_ms: i64 => 0..,
         last_ms: i64 => 0..,
+        client_port: u16 => 0..; tag 0,
+        node_port: u16 => 0..; tag 1,
     }
 }

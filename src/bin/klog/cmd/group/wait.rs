@@ -36,7 +36,7 @@ struct WaitArgs {
     ///
     /// Returns when the group is stable, all partitions of its topics are assigned, and each member
     /// has fetched its partitions since their assignment. Committed offsets are not checked. It
-    /// needs a local cluster, and consumers of the same topic need distinct client ids.
+    /// needs a local cluster.
     #[arg(long)]
     ready: bool,
     #[command(flatten)]

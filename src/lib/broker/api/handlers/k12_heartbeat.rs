@@ -25,6 +25,9 @@ pub async fn handle(cx: &Context, _version: i16, request: HeartbeatRequest) -> H
         Ok(result) => code_of(&result),
         Err(unavailable) => to_wire::unavailable(unavailable).code(),
     };
+    if error_code == 0 {
+        cx.record_heartbeat(&request.group_id, &request.member_id);
+    }
     record_removed_member(cx, &request.group_id, &request.member_id, error_code.into());
     HeartbeatResponse { error_code, ..HeartbeatResponse::default() }
 }

@@ -55,6 +55,8 @@ pub async fn handle(
             Ok(Ok(reply)) => {
                 if reply.assignment.is_some() {
                     cx.record_assignment(&group, &reply.member.to_string());
+                } else {
+                    cx.record_heartbeat(&group, &member_id);
                 }
                 return response(reply, epoch);
             }

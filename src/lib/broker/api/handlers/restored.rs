@@ -91,7 +91,7 @@ pub fn record_removed_member(cx: &Context, group: &str, member: &str, code: Erro
         && let Some(history) = &cx.node.fetch_history
         && cx.node.image().annotations().restore_epoch > LeaderEpoch::ZERO
     {
-        history.record_earlier_member(group, member, cx.client_name());
+        history.record_member(group, member, cx.client_name());
     }
 }
 
