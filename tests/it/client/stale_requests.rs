@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use klog::client::{Client, ClientConfig, CommittedOffset, Consumer, Event};
+use klog::client::{Client, ClientConfig, CommittedOffset, Consumer, ErrorCode, Event};
 use klog::internal::protocol::api::ApiKey;
 use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
@@ -13,6 +13,13 @@ use crate::support::proxy::ProxiedNode;
 use crate::support::raw::RawConnection;
 use crate::support::txn::{ID, TOPIC, init, produce};
 use crate::support::{Node, TEST_TIMEOUT, until};
+
+const FAST_HEARTBEATS: [&str; 4] = [
+    "--set",
+    "group.consumer.min.heartbeat.interval.ms=100",
+    "--set",
+    "group.consumer.heartbeat.interval.ms=100",
+];
 
 /// Polls until the consumer gets an event for which `is_awaited` holds.
 async fn poll_until(consumer: &mut Consumer, is_awaited: fn(&Event) -> bool) {
@@ -33,13 +40,7 @@ fn is_assignment(event: &Event) -> bool {
 
 #[tokio::test]
 async fn commit_of_an_evicted_member_is_not_sent_after_it_rejoins() {
-    let heartbeats = [
-        "--set",
-        "group.consumer.min.heartbeat.interval.ms=100",
-        "--set",
-        "group.consumer.heartbeat.interval.ms=100",
-    ];
-    let node = Node::start_with(&heartbeats);
+    let node = Node::start_with(&FAST_HEARTBEATS);
     ok(&node, &["produce", "t"], lines(1..=1_000).as_bytes());
     let tp = TopicPartition {
         topic: TopicName::new("t").unwrap(),
@@ -63,6 +64,61 @@ async fn commit_of_an_evicted_member_is_not_sent_after_it_rejoins() {
         let error = delayed.await.unwrap().remove(0).1.expect_err(protocol);
         assert!(error.to_string().contains("lost the partition"), "{error}");
         check(&node, &["group", "export", protocol], "t,0,1000\n");
+    }
+}
+
+/// Joins the group named `protocol` with the instance id `i`, and waits for the topic `t`.
+async fn static_member(address: &str, protocol: &str) -> Consumer {
+    let mut config = ClientConfig::new(address);
+    config.set("group.id", protocol).unwrap();
+    config.set("group.protocol", protocol).unwrap();
+    config.set("group.instance.id", "i").unwrap();
+    config.consumer.heartbeat_interval = Duration::from_millis(100);
+    let mut consumer = Consumer::new(&Client::connect(config).await.unwrap());
+    consumer.subscribe(&[TopicName::new("t").unwrap()]).await.unwrap();
+    poll_until(&mut consumer, is_assignment).await;
+    consumer
+}
+
+/// Removes a static member as the end of its session would.
+async fn expire(node: &Node, consumer: &mut Consumer, group: &str) {
+    ok(node, &["group", "kick", group, "i", "-y"], b"");
+    poll_until(consumer, |event| matches!(event, Event::Lost(_))).await;
+}
+
+#[tokio::test]
+async fn static_member_is_not_fenced_by_a_commit_from_before_it_rejoined() {
+    let proxy = ProxiedNode::with_arguments(&FAST_HEARTBEATS);
+    ok(&proxy.node, &["produce", "t"], b"a\n");
+    for protocol in ["classic", "consumer"] {
+        let mut consumer = static_member(&proxy.address, protocol).await;
+        let tp = consumer.assignment().into_iter().next().unwrap();
+        proxy.before(ApiKey::OffsetCommit, |request, _| request.clear());
+        let mut commit = Box::pin(consumer.commit_each(&[(tp, CommittedOffset::at(Offset::ZERO))]));
+        // The retry waits until the commit is polled again.
+        while !proxy.all_hooks_ran() {
+            let _ = tokio::time::timeout(Duration::from_millis(1), &mut commit).await;
+        }
+        expire(&proxy.node, &mut consumer, protocol).await;
+        poll_until(&mut consumer, is_assignment).await;
+
+        let error = commit.await.unwrap().remove(0).1.expect_err(protocol);
+        assert!(error.to_string().contains("lost the partition"), "{protocol}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn expired_static_member_ends_if_another_has_taken_its_instance_id() {
+    let node = Node::start_with(&FAST_HEARTBEATS);
+    ok(&node, &["topic", "create", "t"], b"");
+    for (protocol, code) in
+        [("classic", ErrorCode::FencedInstanceId), ("consumer", ErrorCode::UnreleasedInstanceId)]
+    {
+        let mut first = static_member(node.address(), protocol).await;
+        expire(&node, &mut first, protocol).await;
+        let _successor = static_member(node.address(), protocol).await;
+        let error = first.poll(TEST_TIMEOUT).await.expect_err(protocol);
+        assert_eq!(error.code(), Some(code), "{error}");
     }
 }
 

@@ -87,8 +87,22 @@ impl Commit {
                 .commit_offsets(group_id(&shared)?, &membership, &offsets, &self.topic_ids, None)
                 .await?;
 
-            let mut errors = results.iter().filter_map(|(_, result)| result.as_ref().err());
-            let is_stale = errors.any(|error| error.code() == Some(ErrorCode::StaleMemberEpoch));
+            let has_error = |code| {
+                let mut errors = results.iter().filter_map(|(_, result)| result.as_ref().err());
+                errors.any(|error| error.code() == Some(code))
+            };
+            // Race: a static member's session expires, it rejoins with a new member id, and only
+            // then this commit arrives. The member has fenced itself and still has its instance id.
+            let has_rejoined = shared.state().membership.member_id != membership.member_id;
+            if has_rejoined && has_error(ErrorCode::FencedInstanceId) {
+                for PendingOffset { tp, .. } in self.pending {
+                    let error = lost_partition(&tp, ErrorCode::UnknownMemberId);
+                    self.ended.push((tp, Err(error)));
+                }
+                break;
+            }
+
+            let is_stale = has_error(ErrorCode::StaleMemberEpoch);
             // The coordinator has bumped the member epoch, and its heartbeat response is in flight
             // (KIP-848).
             let has_new_epoch = if is_stale {
@@ -120,13 +134,16 @@ impl Commit {
             GroupProtocol::Consumer => ErrorCode::StaleMemberEpoch,
         };
         for PendingOffset { tp, .. } in self.pending.extract_if(.., is_lost) {
-            let message =
-                "the consumer lost the partition before its offset was committed".to_owned();
-            let error = ClientError::broker(tp.to_string(), code, Some(message));
+            let error = lost_partition(&tp, code);
             self.ended.push((tp, Err(error)));
         }
         Ok(membership)
     }
+}
+
+fn lost_partition(tp: &TopicPartition, code: ErrorCode) -> ClientError {
+    let message = "the consumer lost the partition before its offset was committed".to_owned();
+    ClientError::broker(tp.to_string(), code, Some(message))
 }
 
 #[cfg(test)]

@@ -125,7 +125,11 @@ impl Protocol for ClassicProtocol {
 
     async fn recover(&mut self, interrupt: Interrupt) -> ControlFlow<()> {
         if matches!(interrupt, Interrupt::Fenced) {
-            self.member.id.clear();
+            // A static member joins with its old id first. Without one, it would take the instance
+            // id from a successor.
+            if self.member.instance_id().is_none() {
+                self.member.id.clear();
+            }
             self.previous.clear();
         }
         self.member.recover(interrupt).await
@@ -276,12 +280,18 @@ impl ClassicProtocol {
             };
 
             let response = self.send_delayed(&request).await?;
-            if ErrorCode::from(response.error_code) != ErrorCode::MemberIdRequired {
-                return self.check(response.error_code).map(|()| response);
-            }
-            // The coordinator issues an id before it admits a new member (KIP-394). From now on,
-            // closing the consumer must leave the group.
-            self.member.id = response.member_id;
+            let has_old_static_id =
+                request.group_instance_id.is_some() && !request.member_id.is_empty();
+            self.member.id = match ErrorCode::from(response.error_code) {
+                // The coordinator issues an id before it admits a new member (KIP-394). From now
+                // on, closing the consumer must leave the group.
+                ErrorCode::MemberIdRequired => response.member_id,
+                // The member has lost its partitions already, and nobody has its instance id.
+                ErrorCode::UnknownMemberId if has_old_static_id && self.member.epoch.is_none() => {
+                    String::new()
+                }
+                _ => return self.check(response.error_code).map(|()| response),
+            };
             self.member.publish();
         }
         Err(Interrupt::Rebalance)
