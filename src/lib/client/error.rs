@@ -239,6 +239,19 @@ pub enum ClientError {
         /// The partition of the commit.
         tp: TopicPartition,
     },
+    /// The brokers report another cluster id than before. The client can no longer be used.
+    #[error(
+        "the cluster at {servers} was replaced by a different cluster: its id is {now}, and was \
+         {before}"
+    )]
+    ClusterChanged {
+        /// `bootstrap.servers`.
+        servers: String,
+        /// The first cluster id.
+        before: String,
+        /// The new cluster id.
+        now: String,
+    },
     /// The producer or consumer was closed.
     #[error("the {0} is closed")]
     Closed(&'static str),
@@ -478,6 +491,11 @@ impl ClientError {
             ClientError::NewerCommit { group, tp } => {
                 ClientError::NewerCommit { group: group.clone(), tp: tp.clone() }
             }
+            ClientError::ClusterChanged { servers, before, now } => ClientError::ClusterChanged {
+                servers: servers.clone(),
+                before: before.clone(),
+                now: now.clone(),
+            },
             ClientError::Closed(what) => ClientError::Closed(what),
         }
     }
@@ -514,5 +532,6 @@ pub(crate) fn is_retriable(code: ErrorCode) -> bool {
             | ErrorCode::FetchSessionTopicIdError
             | ErrorCode::ConcurrentTransactions
             | ErrorCode::BrokerNotAvailable
+            | ErrorCode::RebootstrapRequired
     )
 }

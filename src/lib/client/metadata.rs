@@ -195,7 +195,9 @@ impl Cluster {
     /// broker and are ignored. Without topic ids the response always wins, because the epochs of a
     /// recreated topic restart from zero.
     pub(crate) fn merge(&mut self, newer: &Cluster, all_topics: bool) {
-        self.id.clone_from(&newer.id);
+        if newer.id.is_some() {
+            self.id.clone_from(&newer.id);
+        }
         self.controller = newer.controller;
         if !newer.brokers.is_empty() {
             self.brokers.clone_from(&newer.brokers);

@@ -120,8 +120,8 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -143,6 +143,7 @@ mod metadata;
 mod pool;
 mod producer;
 mod properties;
+mod rebootstrap;
 mod request;
 mod retry;
 mod route;
@@ -264,6 +265,10 @@ struct Shared {
     fastest_connect: Mutex<Option<Duration>>,
     /// The addresses that the client has connected to, the bootstrap address first.
     reached: Mutex<Vec<String>>,
+    /// The error of every call once the client has found another cluster id.
+    cluster_changed: OnceLock<ClientError>,
+    /// Whether another cluster id is only logged.
+    follows_replacements: AtomicBool,
 }
 
 /// The future of a large async function. An unboxed one would be compiled again for each caller,
@@ -303,6 +308,8 @@ impl Client {
             accepted_changes: AtomicUsize::new(0),
             fastest_connect: Mutex::default(),
             reached: Mutex::default(),
+            cluster_changed: OnceLock::new(),
+            follows_replacements: AtomicBool::new(false),
         };
         Client { shared: Arc::new(shared), unreachable_timeout: UNREACHABLE_TIMEOUT }
     }
@@ -449,8 +456,7 @@ impl Client {
             ..MetadataRequest::default()
         };
         Box::pin(async move {
-            let response = self.request(Target::Any, &request).send().await?;
-            ClientError::check(|| "Metadata".to_owned(), response.error_code, None)?;
+            let response = self.send_metadata(&request).await?;
             let answer = Arc::new(Cluster::from_wire(response));
             self.config().route.address_map.check(&answer)?;
             self.update_cluster(|cluster| cluster.merge(&answer, matches!(topics, Topics::All)));

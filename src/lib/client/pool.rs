@@ -84,6 +84,7 @@ impl Client {
         &self,
         broker: BrokerId,
     ) -> Result<Connection, ClientError> {
+        self.check_cluster()?;
         self.shared.connector.connect(&self.advertised_address(broker)?, self.config()).await
     }
 
@@ -142,18 +143,28 @@ impl Client {
     /// Returns the servers to try for a request to any broker: the known brokers, then
     /// `bootstrap.servers`, and unresponsive ones last.
     pub(super) fn candidates(&self) -> Vec<Endpoint> {
-        let mut endpoints: Vec<Endpoint> =
-            self.cluster().brokers.keys().copied().map(Endpoint::Broker).collect();
-        let first = self.shared.rotation.load(Ordering::Relaxed).checked_rem(endpoints.len());
-        endpoints.rotate_left(first.unwrap_or_default());
-        endpoints.extend(
-            self.config()
-                .bootstrap_servers
-                .iter()
-                .map(|server| Endpoint::Bootstrap(with_port(server))),
-        );
+        let mut endpoints =
+            self.rotated(self.cluster().brokers.keys().copied().map(Endpoint::Broker).collect());
+        endpoints.extend(self.bootstrap_endpoints());
         let unresponsive = lock(&self.shared.unresponsive);
         endpoints.order_by_key(|endpoint| unresponsive.contains(endpoint));
+        endpoints
+    }
+
+    /// Returns `bootstrap.servers`. Each retry starts with another one, because the first may be
+    /// the server that asks clients to bootstrap again.
+    pub(super) fn bootstrap_candidates(&self) -> Vec<Endpoint> {
+        self.rotated(self.bootstrap_endpoints().collect())
+    }
+
+    fn bootstrap_endpoints(&self) -> impl Iterator<Item = Endpoint> {
+        let servers = self.config().bootstrap_servers.iter();
+        servers.map(|server| Endpoint::Bootstrap(with_port(server)))
+    }
+
+    fn rotated(&self, mut endpoints: Vec<Endpoint>) -> Vec<Endpoint> {
+        let first = self.shared.rotation.load(Ordering::Relaxed).checked_rem(endpoints.len());
+        endpoints.rotate_left(first.unwrap_or_default());
         endpoints
     }
 
@@ -228,11 +239,21 @@ impl Shared {
 }
 
 impl ConnectionSlot {
+    /// Closes the connection, unless it is just being opened.
+    pub(super) fn close(&self, reason: &str) {
+        if let Ok(state) = self.0.try_lock()
+            && let Some(connection) = &state.connection
+        {
+            connection.close(reason);
+        }
+    }
+
     async fn connection(
         &self,
         address: String,
         client: &Shared,
     ) -> Result<Arc<Connection>, ClientError> {
+        client.check_cluster()?;
         let requested_at = Instant::now();
         let mut state = self.0.lock().await;
         if state.address != address {

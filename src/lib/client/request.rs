@@ -128,7 +128,7 @@ impl Options {
             is_hedged: false,
             retries: false,
             is_retried: match target {
-                Target::Any | Target::Broker(_) => is_retriable,
+                Target::Any | Target::Bootstrap | Target::Broker(_) => is_retriable,
                 Target::Coordinator(_) => is_coordinator_error,
                 Target::Controller => |code| code == ErrorCode::NotController,
             },
@@ -281,7 +281,7 @@ impl<'a> Call<'a> {
                 let code = self.send_hedged().await?;
                 self.check(code)?;
             }
-            Target::Any => {
+            Target::Any | Target::Bootstrap => {
                 let code = self.send_to_any().await?;
                 self.check(code)?;
             }
@@ -309,7 +309,12 @@ impl<'a> Call<'a> {
     async fn send_to_any(&self) -> Result<ErrorCode, ClientError> {
         let mut tried = Vec::new();
         let mut timeout = None;
-        let mut race = ConnectRace::new(self.client, self.options.class, self.client.candidates());
+        let candidates = if matches!(self.target, Target::Bootstrap) {
+            self.client.bootstrap_candidates()
+        } else {
+            self.client.candidates()
+        };
+        let mut race = ConnectRace::new(self.client, self.options.class, candidates);
         while let Some((endpoint, connected)) = race.next().await {
             let watch = ResponseWatch::start(self.client, endpoint);
             let result = match connected {

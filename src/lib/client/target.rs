@@ -10,6 +10,8 @@ use crate::types::BrokerId;
 pub(crate) enum Target<'a> {
     /// The first known broker or bootstrap server that responds.
     Any,
+    /// The first bootstrap server that responds.
+    Bootstrap,
     Broker(BrokerId),
     Coordinator(&'a CoordinatorKey),
     /// The controller in the metadata, or any broker if there is none.

@@ -177,7 +177,7 @@ impl Console {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
-        let client = Client::connect(self.config.client.clone()).await?;
+        let client = Client::connect(self.config.client.clone()).await?.following_replacements();
         Ok(self.client.get_or_init(|| client))
     }
 

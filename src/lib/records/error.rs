@@ -41,8 +41,6 @@ pub enum ToolErrorKind {
     TargetDeleted,
     /// The target lost records that it had acknowledged.
     TargetTruncated,
-    /// The target address now belongs to a different cluster.
-    TargetReplaced,
     /// A target topic exists but is missing from the metadata.
     TopicHidden,
     /// Other mirrors copy the target topic back to the source.

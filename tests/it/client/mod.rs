@@ -2,5 +2,6 @@
 
 mod http;
 mod library;
+mod rebootstrap;
 mod sasl;
 mod stale_requests;

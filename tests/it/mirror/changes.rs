@@ -788,7 +788,7 @@ fn following_mirror_detects_a_replaced_target_cluster() {
         ..Default::default()
     });
     ok(&from, &["topic", "create", "new"], b"");
-    mirror.expect_stderr("the target was replaced by a different cluster");
+    mirror.expect_stderr("was replaced by a different cluster");
 }
 
 #[test]

@@ -97,6 +97,8 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
         ClientError::Unsure(reason) => from_client(reason, message),
         ClientError::NewerCommit { .. } => failed("outdated")
             .hint("check the offsets with 'klog group describe' before you run the command again"),
+        ClientError::ClusterChanged { .. } => failed("other_cluster")
+            .hint("if that is intended, run the command again; it will use the new cluster"),
         ClientError::Closed(_) => failed("closed"),
     }
 }
@@ -218,6 +220,10 @@ fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
         (
             ErrorCode::UnreleasedInstanceId,
             "stop the member that uses this instance id, or remove it with 'klog group kick'",
+        ),
+        (
+            ErrorCode::FencedInstanceId,
+            "another consumer has joined with this instance id: give each its own --instance-id",
         ),
         (ErrorCode::GroupIdNotFound, "see 'klog group list'"),
         (ErrorCode::GroupSubscribedToTopic, "stop the group's consumers first"),

@@ -26,7 +26,6 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::SourceGap => Failure::failed("source_gap", message),
             ToolErrorKind::TargetDeleted => Failure::failed("topic_remade", message),
             ToolErrorKind::TargetTruncated => Failure::failed("target_cut", message),
-            ToolErrorKind::TargetReplaced => Failure::failed("other_cluster", message),
             ToolErrorKind::TopicHidden => Failure::failed("topic_hidden", message),
             ToolErrorKind::MirrorLoop => Failure::failed("mirror_loop", message),
             ToolErrorKind::SchemaConflict => Failure::failed("schema_conflict", message),

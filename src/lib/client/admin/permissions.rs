@@ -28,7 +28,8 @@ impl Admin {
             include_topic_authorized_operations: true,
             ..MetadataRequest::default()
         };
-        let response = self.client.request(Target::Any, &request).send().await?;
+        let response =
+            self.client.retry("Metadata", || self.client.send_metadata(&request)).await?;
         Ok(response
             .topics
             .into_iter()

@@ -258,6 +258,9 @@ impl Fetcher {
         match result {
             TaskResult::Refreshed(response) => {
                 self.is_refreshing = false;
+                if let Err(error) = self.client.check_cluster() {
+                    self.shared.fail(error);
+                }
                 self.shared.state().unreachable = match response {
                     Err(ClientError::NoBroker { tried }) => Some(tried),
                     Ok(()) | Err(_) => None,

@@ -69,7 +69,7 @@ pub(super) struct State {
     /// When the coordinator may remove the member, unless it responds before. `None` outside the
     /// group.
     pub(super) session_end: Option<Instant>,
-    /// The error that stopped the heartbeat task.
+    /// The error that stopped the heartbeat task or the client.
     pub(super) fatal: Option<ClientError>,
 }
 
@@ -236,7 +236,7 @@ impl Shared {
         self.wake_caller.notify_one();
     }
 
-    /// Reports the error that ends the group membership.
+    /// Reports an error that every later poll returns.
     pub(super) fn fail(&self, error: ClientError) {
         self.state().fatal = Some(error);
         self.wake_caller.notify_one();

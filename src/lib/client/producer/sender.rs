@@ -770,9 +770,14 @@ impl Sender {
     fn expire(&mut self, tp: &TopicPartition, now: Instant) {
         let limit = self.accumulator.config.delivery_timeout;
         let Some(send_state) = self.partitions.get(tp) else { return };
-        if send_state.oldest().is_none_or(|oldest| now < oldest + limit)
-            || send_state.is_in_flight()
-        {
+        if send_state.is_in_flight() {
+            return;
+        }
+        if let Err(error) = self.client.check_cluster() {
+            self.fail_partition(tp, None, &error);
+            return;
+        }
+        if send_state.oldest().is_none_or(|oldest| now < oldest + limit) {
             return;
         }
 
@@ -830,7 +835,8 @@ impl Sender {
 
         for mut batch in expired {
             // The batch's last error explains more than the timeout.
-            let batch_error = batch.failure.take().unwrap_or_else(|| error.duplicate());
+            let last_error = batch.failure.take().filter(|_| self.client.check_cluster().is_ok());
+            let batch_error = last_error.unwrap_or_else(|| error.duplicate());
             self.on_failure(tp, &batch_error);
             batch.finish(tp, Err(batch_error), &self.accumulator, &mut *self.on_delivery);
         }

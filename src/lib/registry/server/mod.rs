@@ -209,7 +209,8 @@ async fn open_with_retries(config: &RegistryServerConfig) -> Result<Opened, Regi
 }
 
 async fn open(config: &RegistryServerConfig) -> Result<Opened, RegistryStartError> {
-    let client = Client::connect(store_config(config.client.clone())).await?;
+    let client =
+        Client::connect(store_config(config.client.clone())).await?.following_replacements();
     let has_authorizer = check_authorizer(&client, config).await?;
     let name = &config.topic;
     let topic = match client.refresh_topic(name, false).await {

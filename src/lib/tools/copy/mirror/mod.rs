@@ -101,8 +101,6 @@ pub struct Mirror<'a> {
     options: MirrorOptions<'a>,
     /// The checkpoint group in the source.
     name: String,
-    /// The id of the cluster that the checkpoints refer to.
-    target_id: Option<String>,
     /// The config overrides that each target topic was given, in the order of their next sync.
     topic_configs: RefCell<VecDeque<(TopicName, Configs)>>,
     /// The overrides of removed topics. They are unset in the target if the topic is recreated
@@ -181,7 +179,6 @@ impl<'a> Mirror<'a> {
             to,
             name: options.name.map_or_else(default_name, str::to_owned),
             options,
-            target_id: target.id.clone(),
             topic_configs: RefCell::default(),
             removed_configs: RefCell::default(),
             had_records: RefCell::default(),
@@ -490,18 +487,9 @@ impl<'a> Mirror<'a> {
         Ok(())
     }
 
-    /// Fetches the target's metadata and checks that it is still the same cluster.
+    /// Fetches the target's metadata, and checks that the target is not the source.
     fn target(&self, source: &Cluster) -> Result<Arc<Cluster>, ToolError> {
         let target = self.to.wait(self.to.client.metadata(Topics::All))?;
-        if target.id != self.target_id {
-            // Checkpoints would go to the old cluster's group, and the next run would copy
-            // everything again.
-            return Err(ToolError::new(
-                ToolErrorKind::TargetReplaced,
-                "the target was replaced by a different cluster",
-            )
-            .hint(RESTART_HINT));
-        }
         require_distinct_clusters(source, &target)?;
         Ok(target)
     }
