@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use klog::cluster::{Description, Environment};
+use klog::cluster::Environment;
+use klog::internal::cluster::Description;
 
 use crate::support::Node;
 use crate::support::cli::{ok_words, topic_config};
