@@ -3,6 +3,7 @@
 pub mod acls;
 mod client;
 pub mod cluster;
+mod code;
 mod connection;
 pub mod hints;
 mod pipeline;
@@ -11,6 +12,7 @@ mod serdes;
 mod spelling;
 mod tools;
 
+use std::fmt::Display;
 use std::io;
 
 use klog::client::{ClientError, ConfigError};
@@ -19,6 +21,7 @@ use klog::internal::tools::ToolError;
 use klog::internal::tools::read::pipeline::PipelineError;
 
 pub use self::client::{from_client, from_config_request};
+pub use self::code::Code;
 use self::hints::Hint;
 
 /// The exit status after any failure other than a usage error.
@@ -33,9 +36,8 @@ pub const NO_REGISTRY_HINT: &str = "pass --registry URL, set KLOG_SCHEMA_REGISTR
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// A stable identifier for scripts: one word in `snake_case`, or the name of a Kafka error
-    /// code.
-    pub code: &'static str,
+    /// A stable identifier for scripts.
+    pub code: Code,
     /// What failed and why.
     pub message: String,
     /// What the user can do about it.
@@ -48,23 +50,30 @@ impl Failure {
     /// The state changed while the confirmation prompt was shown.
     pub fn outdated(what: &str) -> Failure {
         Failure::failed(
-            "outdated",
+            Code::Outdated,
             format!("{what} after the confirmation prompt was shown: nothing was changed"),
         )
         .hint("run the command again")
     }
 
-    pub fn failed(code: &'static str, message: impl Into<String>) -> Failure {
+    pub fn failed(code: Code, message: impl Into<String>) -> Failure {
         Failure { code, message: message.into(), hint: None, status: FAILED }
     }
 
     pub fn usage(message: impl Into<String>) -> Failure {
-        Failure { code: "usage", message: message.into(), hint: None, status: USAGE }
+        Failure { code: Code::Usage, message: message.into(), hint: None, status: USAGE }
     }
 
     /// A signal stopped the command before it finished.
     pub fn interrupted(message: impl Into<String>) -> Failure {
-        Failure::failed("interrupted", message)
+        Failure::failed(Code::Interrupted, message)
+    }
+
+    /// A server of this process cannot listen on `address`.
+    pub fn cannot_listen(address: &dyn Display, error: &io::Error) -> Failure {
+        let is_taken = error.kind() == io::ErrorKind::AddrInUse;
+        let code = if is_taken { Code::PortTaken } else { Code::Io };
+        Failure::failed(code, format!("cannot listen on {address}: {error}"))
     }
 
     pub fn hint(self, hint: impl Into<Hint>) -> Failure {
@@ -112,10 +121,10 @@ pub fn classify(error: &anyhow::Error) -> Failure {
             return client::from_property(error, message);
         }
         if cause.downcast_ref::<io::Error>().is_some() {
-            return Failure::failed("io", message);
+            return Failure::failed(Code::Io, message);
         }
     }
-    Failure::failed("failed", message)
+    Failure::failed(Code::Failed, message)
 }
 
 /// Joins the messages of the error and its causes. Skips a cause that the previous message already

@@ -26,7 +26,7 @@ pub use self::progress::{Progress, Unit};
 use self::report::Row;
 use self::table::Layout;
 use crate::error::hints::HintContext;
-use crate::error::{Failure, SilentExit, classify, is_broken_pipe};
+use crate::error::{Code, Failure, SilentExit, classify, is_broken_pipe};
 
 const SHORTENED_IDS: &str = "ids are shortened to fit; --json or a pipe shows them in full";
 
@@ -53,7 +53,7 @@ pub struct Output {
 /// A [`Failure`] in JSON.
 #[derive(Serialize)]
 struct ErrorObject<'a> {
-    code: &'static str,
+    code: Code,
     message: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<String>,
@@ -246,7 +246,7 @@ impl Output {
         }
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return Err(Failure::failed(
-                "unconfirmed",
+                Code::Unconfirmed,
                 format!(
                     "{question} Nothing was changed: confirmation is required, and klog cannot \
                      prompt without a terminal"
@@ -268,7 +268,7 @@ impl Output {
         }
         let is_yes = matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes");
         if read.is_err() || !is_yes {
-            return Err(Failure::failed("unconfirmed", "cancelled: nothing was changed"));
+            return Err(Failure::failed(Code::Unconfirmed, "cancelled: nothing was changed"));
         }
         Ok(())
     }

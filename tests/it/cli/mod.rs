@@ -9,6 +9,7 @@ mod copy_crashes;
 mod count;
 mod csv;
 mod diff;
+mod error_codes;
 mod exec;
 mod exec_crashes;
 mod filters;

@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::args;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::{Report, Row, count_of};
 use crate::session::Session;
 
@@ -290,7 +290,7 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut acls = session.block_on(admin.describe_acls())?;
     acls.retain(|acl| args.selects(acl, &users, &resources));
     if acls.is_empty() {
-        let failure = Failure::failed("unknown_acl", "no matching ACL");
+        let failure = Failure::failed(Code::UnknownAcl, "no matching ACL");
         return Err(failure.hint("list ACLs with 'klog acl list'").into());
     }
 
@@ -327,7 +327,7 @@ fn report_unmatched(
     report: &mut Report<impl Row>,
 ) {
     let unknown =
-        |what: &str| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
+        |what: &str| Failure::failed(Code::UnknownAcl, format!("no matching ACL for {what}"));
     for user in users {
         if !acls.iter().any(|acl| is_for(acl, user)) {
             report.fail(PrincipalKey { principal: user }, unknown(user));

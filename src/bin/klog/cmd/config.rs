@@ -22,7 +22,7 @@ use crate::cmd::config_entry::{
 use crate::cmd::topic::confirm_or_preview;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::keys::NameKey;
 use crate::output::report::{Report, Row, count_of, list_of, or_dash};
@@ -307,7 +307,7 @@ fn describe(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         None => {
             let all = brokers(&session)?;
             let first = all.first().ok_or_else(|| {
-                Failure::failed("no_broker", "the cluster metadata lists no brokers")
+                Failure::failed(Code::Unreachable, "the cluster metadata lists no brokers")
             })?;
             if all.len() > 1 {
                 out.info(format!(
@@ -541,7 +541,7 @@ fn warn_about_overrides(
 }
 
 fn unknown_config(key: &str) -> Failure {
-    Failure::failed("unknown_setting", format!("unknown broker config '{key}'"))
+    Failure::failed(Code::UnknownSetting, format!("unknown broker config '{key}'"))
         .hint("list configs with 'klog config get -v'")
 }
 

@@ -185,7 +185,7 @@ fn bind(explicit: Option<&str>) -> Result<TcpListener, Failure> {
         ErrorKind::InvalidInput => {
             Failure::usage(format!("invalid --listen '{address}': expected HOST:PORT"))
         }
-        _ => Failure::failed("io", format!("cannot listen on {address}: {error}"))
+        _ => Failure::cannot_listen(&address, &error)
             .hint("to pick a free port, use --listen 127.0.0.1:0"),
     })
 }

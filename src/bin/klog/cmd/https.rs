@@ -3,7 +3,7 @@
 use klog::client::{KeyStore, Password, StoreSource};
 use klog::internal::registry::ServerTls;
 
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 const PASSWORD_VARIABLE: &str = "KLOG_TLS_KEY_PASSWORD";
 
@@ -31,6 +31,6 @@ pub fn load(
             "pass a separate key with --{prefix}tls-key, and the password of an encrypted one in \
              {PASSWORD_VARIABLE}"
         );
-        Failure::failed("io", format!("--{prefix}tls-cert: {error}")).hint(hint)
+        Failure::failed(Code::Io, format!("--{prefix}tls-cert: {error}")).hint(hint)
     })
 }

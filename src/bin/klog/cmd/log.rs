@@ -21,7 +21,7 @@ use serde_json::json;
 use crate::args::ConfirmArgs;
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Report, Row, count_of, format_size, or_dash};
 use crate::output::{Output, Unit};
 
@@ -353,7 +353,7 @@ fn find_partitions(path: &Path) -> anyhow::Result<Vec<Partition>> {
     let found = inspect::partitions(path).with_context(|| path.display().to_string())?;
     if found.is_empty() {
         let failure = Failure::failed(
-            "no_logs",
+            Code::NoLogs,
             format!("{}: no partition directories found", path.display()),
         );
         return Err(failure.hint("a data directory contains directories named TOPIC-N").into());
@@ -532,7 +532,7 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     if out.json {
         return Err(SilentExit(FAILED).into());
     }
-    let found = Failure::failed("damaged", count_of(problems_count as u64, "problem"));
+    let found = Failure::failed(Code::Damaged, count_of(problems_count as u64, "problem"));
     let dir = inspect::data_dir(&args.dir, &partitions);
     let hint = if DataDir::is_in_use(&dir) {
         "a broker is using this directory, and writes in progress can look like corruption; \
@@ -558,7 +558,7 @@ fn reject_root(partitions: &[Partition]) -> Result<(), Failure> {
         return Ok(());
     };
     let failure = Failure::failed(
-        "other_user",
+        Code::OtherUser,
         format!(
             "{} belongs to user {owner}, whose broker could not open files written by root",
             dir.display()
@@ -606,7 +606,7 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
             format!("{} cannot be repaired", count_of(repaired.left.len() as u64, "problem"));
         let hint = "batches with a valid checksum are kept; find their offsets with 'klog log \
              dump', then delete all records up to them with 'klog topic trim'";
-        return Err(Failure::failed("damaged", message).hint(hint).into());
+        return Err(Failure::failed(Code::Damaged, message).hint(hint).into());
     }
     if is_intact {
         out.info("there is nothing to repair");
@@ -621,7 +621,7 @@ fn lock_for_repair(
     dry_run: bool,
 ) -> anyhow::Result<Option<DataDir>> {
     let in_use = || {
-        Failure::failed("in_use", format!("a broker is using {}", dir.display()))
+        Failure::failed(Code::DataTaken, format!("a broker is using {}", dir.display()))
             .hint("stop the broker first")
     };
     if dry_run {

@@ -20,7 +20,7 @@ use crate::cmd::topic;
 use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS, SafetyArgs};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Report, Row, count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
@@ -260,7 +260,7 @@ fn select_topics(
         source.topics.values().filter(|topic| is_match(topic)).cloned().collect::<Vec<_>>()
     };
     let missing = |what: String| {
-        Failure::failed("unknown_topic", what)
+        Failure::failed(Code::UnknownTopic, what)
             .hint(format!("to list topics, run: klog topic list{flag}"))
     };
     if let Some(patterns) = patterns {

@@ -11,7 +11,7 @@ use crate::args;
 use crate::command::{Names, NoArgs, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, Row, or_dash};
 use crate::session;
@@ -458,7 +458,7 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
         for (key, _) in args.key.iter().map(|key| args::to_kafka_property((key, ""))) {
             if profile.properties.remove(key).is_none() {
                 return Err(Failure::failed(
-                    "unknown_property",
+                    Code::UnknownProperty,
                     format!("profile '{name}' has no property '{key}'"),
                 ));
             }
@@ -520,6 +520,6 @@ fn print_result(name: &str, result: &str, out: Output) -> anyhow::Result<()> {
 }
 
 fn unknown(file: &Profiles, name: &str) -> Failure {
-    Failure::failed("unknown_profile", format!("profile '{name}' does not exist"))
+    Failure::failed(Code::UnknownProfile, format!("profile '{name}' does not exist"))
         .hint(file.list_hint())
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use crate::args;
 use crate::command::{Names, Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
 
@@ -203,8 +203,10 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
     let unset_key = keys.iter().map(String::as_str).find(|key| !current.contains_key(*key));
     if unset_key.is_some() || current.is_empty() {
         let missing = unset_key.unwrap_or("quota");
-        let failure =
-            Failure::failed("no_quota", format!("{} has no {missing}", describe_entity(&entity)));
+        let failure = Failure::failed(
+            Code::NoQuota,
+            format!("{} has no {missing}", describe_entity(&entity)),
+        );
         return Err(failure.hint("list quotas with 'klog quota list'").into());
     }
 

@@ -4,32 +4,32 @@ use klog::client::{ApiKey, ClientError, ConfigError, ErrorCode};
 use klog::internal::client::CONSUMER_PROTOCOL;
 use klog::internal::config::{self, Scope};
 
-use super::Failure;
 use super::acls::Resource;
 use super::connection;
 use super::hints::{Hint, shell_quote};
+use super::{Code, Failure};
 
 /// Returns a failure with `message` and with the code and hint for `error`.
 pub fn from_client(error: &ClientError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
         ClientError::NoBroker { tried } => {
-            failed("unreachable").hint(connection::no_broker_hint(tried))
+            failed(Code::Unreachable).hint(connection::no_broker_hint(tried))
         }
         // A bootstrap broker responded, so the address that failed is an advertised one.
         ClientError::Connect { cause, .. } => {
-            failed("unreachable").hint(connection::advertised_hint(*cause))
+            failed(Code::Unreachable).hint(connection::advertised_hint(*cause))
         }
-        ClientError::Login { cause, .. } => failed("login").hint(Hint::AuthFailed(*cause)),
+        ClientError::Login { cause, .. } => failed(Code::Login).hint(Hint::AuthFailed(*cause)),
         ClientError::NoToken { cause, .. } => {
-            failed("no_token").hint(connection::token_hint(*cause))
+            failed(Code::NoToken).hint(connection::token_hint(*cause))
         }
-        ClientError::Disconnected { .. } => failed("disconnected"),
+        ClientError::Disconnected { .. } => failed(Code::Disconnected),
         ClientError::Timeout { setting, .. } => {
-            failed("timeout").hint(format!("increase the timeout with -X {setting}=MS"))
+            failed(Code::Timeout).hint(format!("increase the timeout with -X {setting}=MS"))
         }
         ClientError::Broker { code, .. } => {
-            let failure = failed(code.name());
+            let failure = failed(Code::from(*code));
             // klog reuses an unrelated code for a batch that follows a rejected one, so that code's
             // hint would mislead.
             let hint =
@@ -40,66 +40,64 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
             }
         }
         ClientError::Unsupported { feature, .. } if feature == CONSUMER_PROTOCOL => {
-            failed("unsupported").hint("use --protocol classic, which all brokers support")
+            failed(Code::Unsupported).hint("use --protocol classic, which all brokers support")
         }
         ClientError::Unsupported { feature, .. }
             if feature == klog::internal::client::TOPIC_DEFAULTS =>
         {
-            failed("unsupported").hint(
+            failed(Code::Unsupported).hint(
                 "set the partition count and replication factor: 'klog topic create -p N \
                  --replicas N' or 'klog mirror --replicas N'",
             )
         }
         ClientError::Unsupported { feature, .. } if feature == ApiKey::InitProducerId.name() => {
-            failed("unsupported")
+            failed(Code::Unsupported)
                 .hint("produce with -X enable.idempotence=false and without transactions")
         }
-        ClientError::Unsupported { .. } => failed("unsupported"),
-        ClientError::Malformed { .. } => failed("malformed_answer"),
-        ClientError::CorruptRecords { .. } => failed("corrupt_records"),
-        ClientError::UnknownTopic { topic } => failed("unknown_topic")
+        ClientError::Unsupported { .. } => failed(Code::Unsupported),
+        ClientError::Malformed { .. } => failed(Code::MalformedAnswer),
+        ClientError::CorruptRecords { .. } => failed(Code::CorruptRecords),
+        ClientError::UnknownTopic { topic } => failed(Code::UnknownTopic)
             .hint(format!("create it with 'klog topic create {topic}', or see 'klog topic list'")),
         ClientError::TopicRecreated { .. } => {
-            failed("topic_remade").hint("run the command again to read the new topic")
+            failed(Code::TopicRemade).hint("run the command again to read the new topic")
         }
-        ClientError::UnknownPartition { .. } => failed("unknown_partition"),
+        ClientError::UnknownPartition { .. } => failed(Code::UnknownPartition),
         ClientError::NoLeader { .. } => {
-            failed("no_leader").hint("check the replicas with 'klog topic describe'")
+            failed(Code::NoLeader).hint("check the replicas with 'klog topic describe'")
         }
         ClientError::OffsetOutOfRange { .. }
         | ClientError::NoOffset { .. }
-        | ClientError::Truncated { .. } => {
-            failed("offset_out_of_range").hint("see 'klog topic offsets' for the available offsets")
-        }
+        | ClientError::Truncated { .. } => failed(Code::OffsetOutOfRange)
+            .hint("see 'klog topic offsets' for the available offsets"),
         ClientError::Config(error) => from_property(error, message),
         ClientError::Usage(_) | ClientError::TopicName(_) => Failure::usage(message),
-        ClientError::RecordTooLarge { .. } => {
-            failed("record_too_large").hint("raise the limit with -X max.request.size=BYTES")
-        }
-        ClientError::Fenced { .. } => failed("fenced").hint(
+        ClientError::RecordTooLarge { .. } => failed(Code::Kafka(ErrorCode::MessageTooLarge))
+            .hint("raise the limit with -X max.request.size=BYTES"),
+        ClientError::Fenced { .. } => failed(Code::Fenced).hint(
             "see 'klog txn describe' for the producer that holds the transactional id, or \
              increase -X transaction.timeout.ms=MS",
         ),
-        ClientError::Undecided { transactional_id, .. } => failed("undecided").hint(format!(
+        ClientError::Undecided { transactional_id, .. } => failed(Code::Undecided).hint(format!(
             "to check the outcome, run: klog txn describe {}",
             shell_quote(transactional_id)
         )),
         ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
-            failed("unreachable")
+            failed(Code::Unreachable)
                 .hint("check whether the request took effect once the brokers are reachable")
         }
         ClientError::Unsure(reason) if let ClientError::Timeout { setting, .. } = **reason => {
-            failed("timeout").hint(format!(
+            failed(Code::Timeout).hint(format!(
                 "the change may be waiting for a controller (see 'klog cluster quorum') or for \
                  replicas; increase the timeout with -X {setting}=MS"
             ))
         }
         ClientError::Unsure(reason) => from_client(reason, message),
-        ClientError::NewerCommit { .. } => failed("outdated")
+        ClientError::NewerCommit { .. } => failed(Code::Outdated)
             .hint("check the offsets with 'klog group describe' before you run the command again"),
-        ClientError::ClusterChanged { .. } => failed("other_cluster")
+        ClientError::ClusterChanged { .. } => failed(Code::OtherCluster)
             .hint("if that is intended, run the command again; it will use the new cluster"),
-        ClientError::Closed(_) => failed("closed"),
+        ClientError::Closed(_) => failed(Code::Closed),
     }
 }
 

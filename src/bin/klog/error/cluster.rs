@@ -5,10 +5,7 @@ use klog::internal::cluster::DEFAULT_NAME;
 use klog::types::BrokerId;
 
 use super::hints::{self, Hint, shell_quote};
-use super::{Failure, from_client};
-
-/// The failure code for a node that did not start.
-pub const NOT_STARTED: &str = "node_not_started";
+use super::{Code, Failure, from_client};
 
 /// The consequence of losing a cluster's state file.
 pub const CONFIGS_LOST: &str = "nodes that were not running need their configs again (--set or \
@@ -17,7 +14,7 @@ pub const CONFIGS_LOST: &str = "nodes that were not running need their configs a
 /// The brokers did not find a controller within `timeout`.
 pub fn no_controller(timeout: std::time::Duration) -> Failure {
     Failure::failed(
-        "no_controller",
+        Code::NoController,
         format!("the brokers found no controller within {} s", timeout.as_secs_f64()),
     )
     .hint(Hint::NoController)
@@ -53,107 +50,108 @@ pub(super) fn failure(error: &ClusterError) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
         ClusterError::Name { .. } => Failure::usage(message),
-        ClusterError::NoHome => failed("no_home")
+        ClusterError::NoHome => failed(Code::NoHome)
             .hint("set HOME=DIR to keep clusters in DIR/.local/share/klog/clusters"),
         ClusterError::Unknown { known, name } if known.is_empty() => {
             let flag = hints::format_flag(
                 "--name",
                 Some(name.as_str()).filter(|name| *name != DEFAULT_NAME && !name.contains('/')),
             );
-            failed("unknown_cluster").hint(format!("to create it, run: klog cluster up{flag}"))
+            failed(Code::UnknownCluster).hint(format!("to create it, run: klog cluster up{flag}"))
         }
         ClusterError::Unknown { known, .. } => {
-            failed("unknown_cluster").hint(format!("available clusters: {}", known.join(", ")))
+            failed(Code::UnknownCluster).hint(format!("available clusters: {}", known.join(", ")))
         }
         ClusterError::Several { .. } => Failure::usage(message).hint("select one with --name NAME"),
         ClusterError::NoNode { known, .. } => {
-            failed("unknown_node").hint(format!("available nodes: {}", join_ids(known, ",")))
+            failed(Code::UnknownBroker).hint(format!("available nodes: {}", join_ids(known, ",")))
         }
         ClusterError::WrongState { id, is } => match recovery_hint(*id, *is) {
-            Some(hint) => failed("wrong_state").hint(hint),
-            None => failed("wrong_state"),
+            Some(hint) => failed(Code::WrongState).hint(hint),
+            None => failed(Code::WrongState),
         },
-        ClusterError::Running { .. } => failed("running").hint("stop it with 'klog cluster down'"),
-        ClusterError::Busy { .. } => failed("busy"),
-        ClusterError::Different { .. } => failed("different").hint(
+        ClusterError::Running { .. } => {
+            failed(Code::Running).hint("stop it with 'klog cluster down'")
+        }
+        ClusterError::Busy { .. } => failed(Code::Busy),
+        ClusterError::Different { .. } => failed(Code::Different).hint(
             "start it unchanged with 'klog cluster up', add a node with 'klog cluster add', or \
              delete it with 'klog cluster rm'",
         ),
-        ClusterError::PortKept { .. } => failed("port_kept")
+        ClusterError::PortKept { .. } => failed(Code::PortKept)
             .hint("run 'klog cluster down', then 'klog cluster up' with the new port"),
-        ClusterError::Io { .. } | ClusterError::StateNotSaved { .. } => failed("io"),
-        ClusterError::StateFile { path, .. } => failed("state_file").hint(format!(
+        ClusterError::Io { .. } | ClusterError::StateNotSaved { .. } => failed(Code::Io),
+        ClusterError::StateFile { path, .. } => failed(Code::StateFile).hint(format!(
             "move {} away and run 'klog cluster up' to recover the nodes and their data; \
              {CONFIGS_LOST}",
             path.display()
         )),
         ClusterError::Description { .. } => Failure::usage(message),
-        ClusterError::PortTaken { .. } => failed("port_taken").hint(
+        ClusterError::PortTaken { .. } => failed(Code::PortTaken).hint(
             "choose other ports with 'klog cluster up --port PORT', or use --port auto to pick \
              free ones",
         ),
-        ClusterError::DataTaken { holder: None, .. } => failed("data_taken").hint(
+        ClusterError::DataTaken { holder: None, .. } => failed(Code::DataTaken).hint(
             "the process is not visible from here: stop it in the container or sandbox where it \
              was started",
         ),
-        ClusterError::DataTaken { .. } => failed("data_taken"),
-        ClusterError::DataForeign { .. } => failed("data_foreign")
+        ClusterError::DataTaken { .. } => failed(Code::DataTaken),
+        ClusterError::DataForeign { .. } => failed(Code::DataForeign)
             .hint("choose another directory with 'klog cluster up --data DIR'"),
-        ClusterError::OnlyVoterEmpty { .. } => failed("data_lost").hint(
+        ClusterError::OnlyVoterEmpty { .. } => failed(Code::DataLost).hint(
             "restore the data directory, or delete the data of all nodes with 'klog cluster \
                  rm'",
         ),
-        ClusterError::DataOfOther { name, .. } => failed("data_of_other").hint(format!(
+        ClusterError::DataOfOther { name, .. } => failed(Code::DataOfOther).hint(format!(
             "choose another directory with --data DIR, or start that cluster: klog cluster up \
              --name {}",
             shell_quote(name)
         )),
         ClusterError::Died { log_tail, .. } if log_tail.contains("--first-user") => failed(
-            NOT_STARTED,
+            Code::NodeNotStarted,
         )
         .hint("local clusters have no --first-user: use --sasl MECHANISM, which generates a user"),
         ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => {
-            failed(NOT_STARTED)
+            failed(Code::NodeNotStarted)
         }
-        ClusterError::LastNode { .. } => failed("last_node"),
-        ClusterError::TooFewNodes { tp, left, .. } => failed("too_few_nodes").hint(format!(
+        ClusterError::LastNode { .. } => failed(Code::LastNode),
+        ClusterError::TooFewNodes { tp, left, .. } => failed(Code::TooFewBrokers).hint(format!(
             "lower the replication factor with 'klog topic replicas {} -r {left}', or add a node \
              with 'klog cluster add'",
             tp.topic
         )),
-        ClusterError::NoTopics { .. } => failed("topics_not_made"),
+        ClusterError::NoTopics { .. } => failed(Code::TopicsNotMade),
         ClusterError::ReplicaDown { tp, id, is } => {
             let without = format!(
                 "to exclude node {id}, reassign with 'klog topic replicas {} -r N --on IDS'",
                 tp.topic
             );
-            failed("replica_down").hint(
+            failed(Code::ReplicaDown).hint(
                 recovery_hint(*id, *is).into_iter().chain([without]).collect::<Vec<_>>().join("; "),
             )
         }
         ClusterError::SourceDown { id, is, .. } => {
-            failed("replica_down").hint(recovery_hint(*id, *is).unwrap_or_default())
+            failed(Code::ReplicaDown).hint(recovery_hint(*id, *is).unwrap_or_default())
         }
-        ClusterError::HiddenReplicas { .. } => {
-            failed("not_moved").hint("allow that user to describe all topics; see 'klog acl list'")
-        }
-        ClusterError::NotMoved { id, .. } => failed("not_moved").hint(format!(
+        ClusterError::HiddenReplicas { .. } => failed(Code::NotMoved)
+            .hint("allow that user to describe all topics; see 'klog acl list'"),
+        ClusterError::NotMoved { id, .. } => failed(Code::NotMoved).hint(format!(
             "partitions that were not reassigned remain on node {id}; see 'klog cluster logs'"
         )),
-        ClusterError::NoController { .. } => failed("no_controller").hint(Hint::NoController),
-        ClusterError::NoMajority { down, .. } => failed("no_majority")
+        ClusterError::NoController { .. } => failed(Code::NoController).hint(Hint::NoController),
+        ClusterError::NoMajority { down, .. } => failed(Code::NoMajority)
             .hint(format!("{}, or 'klog cluster heal'", start_or_resume_hint(down))),
         ClusterError::Isolated { .. } => {
-            failed("cut_off").hint("restore the network with 'klog cluster heal'")
+            failed(Code::CutOff).hint("restore the network with 'klog cluster heal'")
         }
         ClusterError::TooFewVoters { down } => {
-            failed("no_majority").hint(start_or_resume_hint(down))
+            failed(Code::NoMajority).hint(start_or_resume_hint(down))
         }
-        ClusterError::VoterNotRemoved { id, .. } => failed("not_let_go").hint(format!(
+        ClusterError::VoterNotRemoved { id, .. } => failed(Code::NotLetGo).hint(format!(
             "check the voters with 'klog cluster quorum', then retry 'klog cluster decommission \
              {id}'"
         )),
-        ClusterError::Fault { .. } => failed("fault_not_set"),
+        ClusterError::Fault { .. } => failed(Code::FaultNotSet),
         ClusterError::Client(error) => from_client(error, message),
     }
 }

@@ -3,7 +3,7 @@
 use klog::internal::tools::read::pipeline::{PipelineError, PipelineErrorKind};
 
 use super::hints::Hint;
-use super::{Failure, registry};
+use super::{Code, Failure, registry};
 
 const ON_ERROR: &str =
     "--on-error skip leaves such records out, and --on-error raw uses their stored bytes";
@@ -21,44 +21,44 @@ impl From<PipelineError> for Failure {
                 return failure.hint(hint);
             }
             PipelineErrorKind::Interrupted => return Failure::interrupted(message),
-            PipelineErrorKind::NoRegistry => ("no_registry", super::NO_REGISTRY_HINT.to_owned()),
+            PipelineErrorKind::NoRegistry => (Code::NoRegistry, super::NO_REGISTRY_HINT.to_owned()),
             PipelineErrorKind::UnknownSchema => (
-                "no_registry",
+                Code::NoRegistry,
                 "pass --registry URL, or say what the bytes are with -s, as in -s key=int64 or -s \
                  raw"
                 .to_owned(),
             ),
-            PipelineErrorKind::InvalidSchema => ("invalid_schema", ON_ERROR.to_owned()),
-            PipelineErrorKind::Undecodable => ("schema_mismatch", ON_ERROR.to_owned()),
+            PipelineErrorKind::InvalidSchema => (Code::InvalidSchema, ON_ERROR.to_owned()),
+            PipelineErrorKind::Undecodable => (Code::SchemaMismatch, ON_ERROR.to_owned()),
             PipelineErrorKind::Unreadable(member) => (
-                "jq_failed",
+                Code::JqFailed,
                 format!(
                     "decode it with -s, read .{member}_b64, or skip such records with --on-error \
                      skip"
                 ),
             ),
             PipelineErrorKind::Expression { name, is_catchable: true } => (
-                "jq_failed",
+                Code::JqFailed,
                 format!("to skip such records, use --on-error skip or {name} 'try (EXPR)'"),
             ),
             PipelineErrorKind::Expression { .. } => {
-                ("jq_failed", "to skip such records, use --on-error skip".to_owned())
+                (Code::JqFailed, "to skip such records, use --on-error skip".to_owned())
             }
             PipelineErrorKind::Edits => (
-                "jq_edits_record",
+                Code::JqEditsRecord,
                 "use a condition, such as .value.id == 7; to edit records, use 'klog topic copy \
                  --map'"
                     .to_owned(),
             ),
             PipelineErrorKind::KeyHasSchema => (
-                "key_has_schema",
+                Code::KeyHasSchema,
                 "omit --partitioner to search all partitions, or pass -s key=TYPE if keys are \
                  numbers"
                     .to_owned(),
             ),
-            PipelineErrorKind::UnknownField { hint } => ("unknown_field", hint),
+            PipelineErrorKind::UnknownField { hint } => (Code::UnknownField, hint),
             PipelineErrorKind::Unmappable => (
-                "map_failed",
+                Code::MapFailed,
                 "'klog consume' shows the record, and --on-error skip leaves such records out"
                     .to_owned(),
             ),

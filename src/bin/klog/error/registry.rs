@@ -3,8 +3,8 @@
 use klog::client::{CertificateProblem, ConnectFailure};
 use klog::internal::registry::RegistryError;
 
-use super::Failure;
 use super::connection::{INSPECT_TLS, PROXY_DOWN};
+use super::{Code, Failure};
 
 const CHECK_URL: &str = "check the registry URL; -v shows where it is configured";
 
@@ -12,7 +12,7 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message);
     match error {
         RegistryError::Unreachable { cause, .. } => {
-            failed("registry_unreachable").hint(match cause {
+            failed(Code::RegistryUnreachable).hint(match cause {
                 Some(ConnectFailure::Certificate(CertificateProblem::UnsupportedAlgorithm)) => {
                     "if only a CA's key or signature is unsupported, trust the registry's \
                      certificate itself: pass a copy with -X schema.registry.ssl.ca.location=FILE"
@@ -30,7 +30,7 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
             })
         }
         RegistryError::NoCredentials { cause, .. } => {
-            failed("registry_unauthorized").hint(match cause {
+            failed(Code::RegistryUnauthorized).hint(match cause {
                 Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore) => {
                     "set the CA certificate of the token endpoint with -X \
                      schema.registry.https.ca.location=FILE"
@@ -43,29 +43,29 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
                 }
             })
         }
-        RegistryError::Rejected { status: 401, .. } => failed("registry_unauthorized").hint(
+        RegistryError::Rejected { status: 401, .. } => failed(Code::RegistryUnauthorized).hint(
             "set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property \
              basic.auth.user.info or bearer.auth.token",
         ),
         RegistryError::Rejected { code: 40301, .. } => {
-            failed("registry_forbidden").hint("an administrator can allow it with 'klog acl'")
+            failed(Code::RegistryForbidden).hint("an administrator can allow it with 'klog acl'")
         }
-        RegistryError::Rejected { status: 403, .. } => failed("registry_forbidden"),
-        RegistryError::Rejected { status: 409, .. } => failed("incompatible_schema")
+        RegistryError::Rejected { status: 403, .. } => failed(Code::RegistryForbidden),
+        RegistryError::Rejected { status: 409, .. } => failed(Code::IncompatibleSchema)
             .hint("change the schema, or the subject's level with 'klog schema compatibility'"),
         RegistryError::Rejected { code: 40401, .. } => {
-            failed("unknown_subject").hint("see 'klog schema list'")
+            failed(Code::UnknownSubject).hint("see 'klog schema list'")
         }
         RegistryError::Rejected { code: 40402, .. } => {
-            failed("unknown_version").hint("see 'klog schema list SUBJECT'")
+            failed(Code::UnknownVersion).hint("see 'klog schema list SUBJECT'")
         }
-        RegistryError::Rejected { code: 40403, .. } => failed("unknown_schema"),
+        RegistryError::Rejected { code: 40403, .. } => failed(Code::UnknownSchema),
         RegistryError::Rejected { code: 42201, .. } | RegistryError::Schema(_) => {
-            failed("invalid_schema")
+            failed(Code::InvalidSchema)
         }
         RegistryError::Rejected { code: 300..=399 | 404, .. } | RegistryError::Malformed { .. } => {
-            failed("registry_error").hint(CHECK_URL)
+            failed(Code::RegistryError).hint(CHECK_URL)
         }
-        _ => failed("registry_error"),
+        _ => failed(Code::RegistryError),
     }
 }

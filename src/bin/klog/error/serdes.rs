@@ -2,14 +2,14 @@
 
 use klog::internal::registry::serdes::SerdeError;
 
-use super::Failure;
+use super::{Code, Failure};
 
 impl From<SerdeError> for Failure {
     fn from(error: SerdeError) -> Failure {
         match error {
             SerdeError::Registry(error) => super::classify(&error.into()),
-            SerdeError::Schema(message) => Failure::failed("invalid_schema", message),
-            SerdeError::Data(message) => Failure::failed("schema_mismatch", message),
+            SerdeError::Schema(message) => Failure::failed(Code::InvalidSchema, message),
+            SerdeError::Data(message) => Failure::failed(Code::SchemaMismatch, message),
         }
     }
 }

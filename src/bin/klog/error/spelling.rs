@@ -3,9 +3,9 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use klog::client::{Client, ClientConfig, ClientError, ErrorCode, Topics};
+use klog::client::{Client, ClientConfig, ClientError, Topics};
 
-use super::Failure;
+use super::{Code, Failure};
 
 /// A suggestion must not delay the error for long.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -40,10 +40,9 @@ impl Spelling {
     /// Returns a question such as "did you mean 'orders'?" if `failure` is about a missing topic or
     /// group, and one with a similar name exists.
     pub fn suggest(&self, failure: &Failure) -> Option<String> {
-        let is_any_of = |own, kafka: ErrorCode| [own, kafka.name()].contains(&failure.code);
-        let (kind, cache) = if is_any_of("unknown_topic", ErrorCode::UnknownTopicOrPartition) {
+        let (kind, cache) = if failure.code == Code::UnknownTopic {
             (Kind::Topic, &self.topics)
-        } else if is_any_of("unknown_group", ErrorCode::GroupIdNotFound) {
+        } else if failure.code == Code::UnknownGroup {
             (Kind::Group, &self.groups)
         } else {
             return None;

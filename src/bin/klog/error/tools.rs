@@ -2,7 +2,7 @@
 
 use klog::internal::tools::{ToolError, ToolErrorKind};
 
-use super::{Failure, from_client};
+use super::{Code, Failure, from_client};
 
 impl From<ToolError> for Failure {
     fn from(error: ToolError) -> Failure {
@@ -18,36 +18,36 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause) => {
                 from_client(cause, message)
             }
-            ToolErrorKind::FormatTooNarrow => Failure::failed("format_too_narrow", message),
-            ToolErrorKind::UnknownBroker => Failure::failed("unknown_broker", message),
-            ToolErrorKind::TooFewBrokers => Failure::failed("too_few_brokers", message),
-            ToolErrorKind::SourceDeleted => Failure::failed("unknown_topic", message),
-            ToolErrorKind::SourceTruncated => Failure::failed("source_cut", message),
-            ToolErrorKind::SourceGap => Failure::failed("source_gap", message),
-            ToolErrorKind::TargetDeleted => Failure::failed("topic_remade", message),
-            ToolErrorKind::TargetTruncated => Failure::failed("target_cut", message),
-            ToolErrorKind::TopicHidden => Failure::failed("topic_hidden", message),
-            ToolErrorKind::MirrorLoop => Failure::failed("mirror_loop", message),
-            ToolErrorKind::SchemaConflict => Failure::failed("schema_conflict", message),
-            ToolErrorKind::LossyTarget => Failure::failed("lossy_target", message),
-            ToolErrorKind::RecordExpired => Failure::failed("record_expired", message),
-            ToolErrorKind::Unreadable => Failure::failed("timeout", message),
-            ToolErrorKind::UnreadableFile => Failure::failed("io", message),
-            ToolErrorKind::StateTopic => Failure::failed("state_topic", message),
-            ToolErrorKind::OffsetPastEnd => Failure::failed("OFFSET_OUT_OF_RANGE", message),
-            ToolErrorKind::UnknownGroup => Failure::failed("unknown_group", message),
-            ToolErrorKind::NoTopicsLeft => Failure::failed("failed", message),
-            ToolErrorKind::RecordRejected => Failure::failed("not_stored", message),
-            ToolErrorKind::GroupInUse => Failure::failed("group_in_use", message),
-            ToolErrorKind::GroupActive => Failure::failed("group_active", message),
-            ToolErrorKind::NothingToReset => Failure::failed("nothing_to_reset", message),
-            ToolErrorKind::UnsupportedGroupType => Failure::failed("group_type", message),
-            ToolErrorKind::OffsetTooOld => Failure::failed("position_unknown", message),
-            ToolErrorKind::CannotRedrive => Failure::failed("cannot_redrive", message),
-            ToolErrorKind::FilterFailed(code) => Failure::failed(code, message),
-            ToolErrorKind::LimitExceeded => Failure::failed("limit_exceeded", message),
-            ToolErrorKind::Undecodable => Failure::failed("cannot_decode", message),
-            ToolErrorKind::Cancelled => Failure::failed("interrupted", message),
+            ToolErrorKind::FormatTooNarrow => Failure::failed(Code::FormatTooNarrow, message),
+            ToolErrorKind::UnknownBroker => Failure::failed(Code::UnknownBroker, message),
+            ToolErrorKind::TooFewBrokers => Failure::failed(Code::TooFewBrokers, message),
+            ToolErrorKind::SourceDeleted => Failure::failed(Code::UnknownTopic, message),
+            ToolErrorKind::SourceTruncated => Failure::failed(Code::SourceCut, message),
+            ToolErrorKind::SourceGap => Failure::failed(Code::SourceGap, message),
+            ToolErrorKind::TargetDeleted => Failure::failed(Code::TopicRemade, message),
+            ToolErrorKind::TargetTruncated => Failure::failed(Code::TargetCut, message),
+            ToolErrorKind::TopicHidden => Failure::failed(Code::TopicHidden, message),
+            ToolErrorKind::MirrorLoop => Failure::failed(Code::MirrorLoop, message),
+            ToolErrorKind::SchemaConflict => Failure::failed(Code::SchemaConflict, message),
+            ToolErrorKind::LossyTarget => Failure::failed(Code::LossyTarget, message),
+            ToolErrorKind::RecordExpired => Failure::failed(Code::RecordExpired, message),
+            ToolErrorKind::Unreadable => Failure::failed(Code::Timeout, message),
+            ToolErrorKind::UnreadableFile => Failure::failed(Code::Io, message),
+            ToolErrorKind::StateTopic => Failure::failed(Code::StateTopic, message),
+            ToolErrorKind::OffsetPastEnd => Failure::failed(Code::OffsetOutOfRange, message),
+            ToolErrorKind::UnknownGroup => Failure::failed(Code::UnknownGroup, message),
+            ToolErrorKind::NoTopicsLeft => Failure::failed(Code::Failed, message),
+            ToolErrorKind::RecordRejected => Failure::failed(Code::NotStored, message),
+            ToolErrorKind::GroupInUse => Failure::failed(Code::GroupInUse, message),
+            ToolErrorKind::GroupActive => Failure::failed(Code::GroupActive, message),
+            ToolErrorKind::NothingToReset => Failure::failed(Code::NothingToReset, message),
+            ToolErrorKind::UnsupportedGroupType => Failure::failed(Code::GroupType, message),
+            ToolErrorKind::OffsetTooOld => Failure::failed(Code::PositionUnknown, message),
+            ToolErrorKind::CannotRedrive => Failure::failed(Code::CannotRedrive, message),
+            ToolErrorKind::FilterFailed(code) => Failure::failed(Code::named(code), message),
+            ToolErrorKind::LimitExceeded => Failure::failed(Code::LimitExceeded, message),
+            ToolErrorKind::Undecodable => Failure::failed(Code::CannotDecode, message),
+            ToolErrorKind::Cancelled => Failure::failed(Code::Interrupted, message),
         };
         match &error.hint {
             Some(hint) => failure.hint(hint),

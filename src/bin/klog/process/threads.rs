@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{PoisonError, RwLock};
 use std::thread;
 
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 /// Fails unless `count` more threads can run at the same time. The test threads have exited when it
 /// returns.
@@ -26,7 +26,7 @@ pub fn check(count: usize) -> anyhow::Result<()> {
     });
     started.map_err(|error| {
         let failure =
-            Failure::failed("no_threads", format!("cannot start {count} threads: {error}"));
+            Failure::failed(Code::NoThreads, format!("cannot start {count} threads: {error}"));
         failure.hint("raise 'ulimit -u', 'ulimit -v' or the container's process limit").into()
     })
 }

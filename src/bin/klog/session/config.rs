@@ -17,7 +17,7 @@ use super::profiles::{self, Profile, Profiles, SelectedProfile};
 use super::registry_keys;
 use crate::args::to_kafka_property;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 
 pub const IDEMPOTENCE: &str = "enable.idempotence";
@@ -286,7 +286,7 @@ pub(super) fn local_brokers(name: &str) -> Result<Option<String>, Failure> {
     let Some(state) = read_state(cluster::Home::named(name).ok()) else { return Ok(None) };
     if state.live_ids().is_empty() {
         let failure =
-            Failure::failed("unreachable", format!("cluster '{name}' has no running nodes"));
+            Failure::failed(Code::Unreachable, format!("cluster '{name}' has no running nodes"));
         return Err(failure.hint(format!("start it with 'klog cluster up --name {name} -d'")));
     }
     Ok(Some(state.brokers()))
@@ -690,7 +690,7 @@ fn local(out: Output) -> Result<Brokers, Failure> {
         None => match cluster::named_by_environment() {
             Some(name) => {
                 let failure = Failure::failed(
-                    "unreachable",
+                    Code::Unreachable,
                     format!(
                         "cluster '{name}' has no running nodes (selected by {})",
                         cluster::VARIABLE

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 
 /// A shorter wait for the lock is not reported.
@@ -83,8 +83,9 @@ impl Profiles {
         out: Output,
         change: impl FnOnce(&mut Profiles) -> Result<(), Failure>,
     ) -> anyhow::Result<()> {
-        let path = path()
-            .ok_or_else(|| Failure::failed("no_home", "neither XDG_CONFIG_HOME nor HOME is set"))?;
+        let path = path().ok_or_else(|| {
+            Failure::failed(Code::NoHome, "neither XDG_CONFIG_HOME nor HOME is set")
+        })?;
         // Resolve a symlink, for example into a dotfiles repository, so that the rename does not
         // replace it.
         let path = path.canonicalize().unwrap_or(path);

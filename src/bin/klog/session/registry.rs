@@ -14,7 +14,7 @@ use super::profiles::Profiles;
 use super::registry_keys::{inherits, is_credential, is_named, is_oauth_client, is_property};
 use crate::args::to_kafka_property;
 use crate::context::Context;
-use crate::error::{Failure, NO_REGISTRY_HINT};
+use crate::error::{Code, Failure, NO_REGISTRY_HINT};
 use crate::output::Output;
 
 const URL_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_URL";
@@ -178,7 +178,7 @@ impl Selection<'_> {
 pub fn require(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<RegistryClient> {
     let client = find(ctx, flag_url)?;
     Ok(client.ok_or_else(|| {
-        Failure::failed("no_registry", "no schema registry is configured").hint(NO_REGISTRY_HINT)
+        Failure::failed(Code::NoRegistry, "no schema registry is configured").hint(NO_REGISTRY_HINT)
     })?)
 }
 

@@ -368,10 +368,9 @@ fn nothing_to_reset(
         ResetTarget::Offset(_) | ResetTarget::Current | ResetTarget::Shift(_)
             if !state.exists() =>
         {
-            error(format!(
-                "group '{group}' does not exist, so it has no committed offsets to reset"
-            ))
-            .hint(
+            let message =
+                format!("group '{group}' does not exist, so it has no committed offsets to reset");
+            ToolError::new(ToolErrorKind::UnknownGroup, message).hint(
                 "see 'klog group list'; to create the group, use -t TOPIC and --to earliest, \
                  latest, N or @TIME",
             )

@@ -371,7 +371,11 @@ fn push_with<T>(
             Err(PushError::Closed) => return Err(writer.close_reason().into()),
             Err(error) => {
                 let message = format!("{tp} offset {offset}: {error}");
-                return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
+                let PushError::TooLarge { bytes_len, bytes_max } = error else {
+                    return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
+                };
+                let error = ClientError::RecordTooLarge { bytes_len, bytes_max };
+                return Err(ToolError::new(ToolErrorKind::Client(Box::new(error)), message));
             }
         }
     }

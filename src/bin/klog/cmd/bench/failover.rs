@@ -18,7 +18,7 @@ use super::{create_topic, delete_topic, for_each_value, lock, value_size};
 use crate::cmd::cluster::{current_exe, interruptible, runtime, select_home};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::process::signals::Shutdown;
 use crate::session::{self, Session};
@@ -174,7 +174,7 @@ impl FailoverBench {
                 state.name,
                 state.live_ids().len()
             );
-            return Err(Failure::failed("too_few_nodes", message)
+            return Err(Failure::failed(Code::TooFewBrokers, message)
                 .hint(
                     "start a stopped node with 'klog cluster start NODE', or add one with 'klog \
                      cluster add'",
@@ -244,7 +244,7 @@ impl FailoverBench {
             let outcome = run_rounds();
             drop(stop_sender);
             let pushed = producer_thread.join().unwrap_or_else(|_| {
-                Err(Failure::failed("failed", "the producer thread panicked").into())
+                Err(Failure::failed(Code::Failed, "the producer thread panicked").into())
             });
             outcome.and(pushed).map(|()| results)
         });
@@ -266,7 +266,7 @@ impl FailoverBench {
         let before = lock(acks).times.len();
         let leader = self.partition().and_then(|partition| partition.leader);
         let leader =
-            leader.ok_or_else(|| Failure::failed("no_leader", "the partition has no leader"))?;
+            leader.ok_or_else(|| Failure::failed(Code::NoLeader, "the partition has no leader"))?;
         self.with_cluster(async |cluster| cluster.kill(leader))?;
         // Restart the node even if the failover times out.
         let failover = self
@@ -324,10 +324,11 @@ impl FailoverBench {
         self.wait_for("acknowledged writes", |_| {
             let acks = lock(acks);
             match (acks.times.last(), &acks.reason) {
-                (None, Some(reason)) => {
-                    Err(Failure::failed("failed", format!("no record was acknowledged: {reason}"))
-                        .into())
-                }
+                (None, Some(reason)) => Err(Failure::failed(
+                    Code::Failed,
+                    format!("no record was acknowledged: {reason}"),
+                )
+                .into()),
                 (last, _) => Ok(last.is_some_and(|last| last.duration_since(since) >= STEADY_TIME)),
             }
         })
@@ -343,7 +344,7 @@ impl FailoverBench {
             if started.elapsed() >= WAIT_TIMEOUT {
                 let message =
                     format!("timed out after {} s waiting for {what}", WAIT_TIMEOUT.as_secs());
-                return Err(Failure::failed("timeout", message).into());
+                return Err(Failure::failed(Code::Timeout, message).into());
             }
             self.session.block_on(
                 self.shutdown
@@ -370,7 +371,7 @@ impl FailoverBench {
         while !ends.are_reached(&consumer) {
             if started.elapsed() >= WAIT_TIMEOUT {
                 return Err(Failure::failed(
-                    "timeout",
+                    Code::Timeout,
                     "timed out reading back the produced records",
                 )
                 .into());

@@ -21,7 +21,7 @@ use serde::Serialize;
 
 use crate::args::{self, InvalidValue};
 use crate::context::Context;
-use crate::error::{self, FAILED, Failure, SilentExit};
+use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::report::count_of;
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
@@ -367,14 +367,14 @@ impl Bench {
                     count_of(records, "record"),
                     self.receive_timeout().as_secs()
                 );
-                return Err(Failure::failed("timeout", message).into());
+                return Err(Failure::failed(Code::Timeout, message).into());
             }
         }
         progress.clear();
 
         if records == 0 && !self.shutdown.is_requested() {
             return Err(Failure::failed(
-                "empty_topic",
+                Code::NoRecords,
                 format!("topic '{}' has no records", self.topic),
             )
             .into());

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::{ClusterArgs, parse_node_id, runtime};
 use crate::command::{Names, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 #[derive(clap::Args)]
 struct CorruptArgs {
@@ -122,7 +122,7 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 
     let message = format!("node {id} has no matching records of topic '{}'", visible(topic));
-    Err(Failure::failed("no_records", message)
+    Err(Failure::failed(Code::NoRecords, message)
         .hint("see its replicas and offsets with 'klog topic describe'")
         .into())
 }

@@ -8,7 +8,7 @@ use super::quorum::{QuorumJson, controller_timeout, fetch_quorum, print_quorum};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::cluster::no_controller;
-use crate::error::{FAILED, SilentExit};
+use crate::error::{Code, FAILED, SilentExit};
 use crate::output::Output;
 use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
@@ -59,7 +59,7 @@ impl Row for &BrokerRow {
 
 #[derive(Serialize)]
 struct BrokerError {
-    code: &'static str,
+    code: Code,
     message: String,
 }
 
@@ -179,7 +179,7 @@ fn describe_broker(session: &Session, broker: &BrokerInfo, is_controller: bool) 
     let error = ranges
         .as_ref()
         .err()
-        .map(|error| BrokerError { code: "unreachable", message: error.to_string() });
+        .map(|error| BrokerError { code: Code::Unreachable, message: error.to_string() });
     let apis = ranges
         .unwrap_or_default()
         .into_iter()

@@ -41,8 +41,7 @@ use tokio::runtime::{Builder, Runtime};
 use crate::args::items;
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
-use crate::error::cluster::NOT_STARTED;
-use crate::error::{Failure, SilentExit};
+use crate::error::{Code, Failure, SilentExit};
 use crate::output::Output;
 use crate::process::signals;
 use crate::session::{client_file, default_brokers};
@@ -353,7 +352,7 @@ fn with_unset_hint(error: anyhow::Error, home: &Home, up: &str) -> anyhow::Error
     };
     match error.downcast::<Failure>() {
         Ok(failure)
-            if failure.code == NOT_STARTED
+            if failure.code == Code::NodeNotStarted
                 && home.read().ok().flatten().is_some_and(has_configs) =>
         {
             let hint = format!(

@@ -14,7 +14,7 @@ use super::{NamedClusterArgs, current_exe, interruptible_by, runtime, secrets};
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::process::signals;
 
@@ -177,7 +177,7 @@ fn report_emptied(
             timeout.as_secs_f64(),
             listed(lagging, "; ")
         );
-        Failure::failed("timeout", message)
+        Failure::failed(Code::Timeout, message)
             .hint("they could miss the next records; let them poll, close them, or raise --timeout")
     })?;
 

@@ -12,7 +12,7 @@ use super::services::{self, ProcessRow, Target, parse_target};
 use super::{ClusterArgs, current_exe, interruptible_by, runtime, with_unset_hint};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, format_nodes};
 use crate::process::signals;
@@ -183,7 +183,7 @@ async fn wait_until_replicated(
         |counts| format!("{} partitions are still under-replicated", counts.short_count),
     );
     let failure = Failure::failed(
-        "under_replicated",
+        Code::UnderReplicated,
         format!(
             "{problem} {} s after a restart; the remaining nodes were not restarted",
             REPLICATION_TIMEOUT.as_secs()

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{NamedClusterArgs, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 
 #[derive(clap::Args)]
@@ -78,7 +78,9 @@ fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
     if data_dirs(cluster.state()) != data || ids() != confirmed_ids {
         let message =
             format!("cluster '{name}' changed while waiting for confirmation; nothing was removed");
-        return Err(Failure::failed("changed", message).hint("run 'klog cluster rm' again").into());
+        return Err(Failure::failed(Code::Outdated, message)
+            .hint("run 'klog cluster rm' again")
+            .into());
     }
 
     cluster.remove()?;

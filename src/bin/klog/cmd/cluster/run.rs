@@ -14,7 +14,7 @@ use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
 use super::{current_exe, interruptible_by, parse_port, runtime, services};
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::process::signals;
 
@@ -206,7 +206,7 @@ async fn run_command(
     let ended = cluster::run(&plan.home, &state, &plan.program, argv, &mut signals, died).await;
     ended.map_err(|error| {
         let name = argv.first().map(|word| word.to_string_lossy()).unwrap_or_default();
-        Failure::failed("command", format!("cannot run {name}: {error}")).into()
+        Failure::failed(Code::ExecFailed, format!("cannot run {name}: {error}")).into()
     })
 }
 

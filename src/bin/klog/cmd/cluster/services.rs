@@ -8,7 +8,7 @@ use klog::types::BrokerId;
 use serde::Serialize;
 
 use super::{parse_node_id, unique_ids};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, Row, list_of};
 
@@ -134,7 +134,7 @@ pub fn split(targets: &[Target], home: &Home) -> Result<(Vec<BrokerId>, Vec<Serv
             format!("--with {missing}")
         };
         let failure = Failure::failed(
-            "unknown_service",
+            Code::UnknownService,
             format!("cluster '{}' has no {missing}", home.name()),
         );
         return Err(failure.hint(format!("add it with 'klog cluster up -d {flag}'")));

@@ -13,7 +13,7 @@ use super::{ClusterArgs, current_exe, interruptible_by, runtime};
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::{Report, Row, format_size, list_of};
 use crate::process::signals;
 
@@ -207,7 +207,7 @@ fn delete(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
 fn find(home: &Home, name: &str) -> Result<Snapshot, Failure> {
     home.snapshot(name).ok_or_else(|| {
         let message = format!("cluster '{}' has no snapshot '{name}'", home.name());
-        Failure::failed("unknown_snapshot", message)
+        Failure::failed(Code::UnknownSnapshot, message)
             .hint("list the snapshots with 'klog cluster snapshot list'")
     })
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::parse_node_id;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 use crate::session::Session;
 
@@ -72,7 +72,7 @@ fn require_no_replicas(session: &Session, id: BrokerId) -> anyhow::Result<()> {
             "broker {id} still has replicas of {}, such as {example}",
             count_of(hosted.len() as u64, "topic")
         );
-        return Err(Failure::failed("in_use", message)
+        return Err(Failure::failed(Code::InUse, message)
             .hint("reassign them first; see 'klog topic replicas --help'")
             .into());
     }

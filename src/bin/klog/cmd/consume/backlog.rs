@@ -7,7 +7,7 @@ use klog::internal::tools::admin::groups::GroupState;
 use klog::internal::tools::offsets::{self, Watermarks};
 use klog::types::{Offset, TopicName, TopicPartition};
 
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 use crate::session::Session;
 
@@ -36,7 +36,7 @@ impl Backlog {
         topics.dedup();
         if topics.is_empty() {
             let failure = Failure::failed(
-                "unknown_topic",
+                Code::UnknownTopic,
                 format!("group '{}' has no offsets and no assignment", self.0.info.group),
             );
             return Err(failure.hint("name the topics to read").into());
@@ -81,7 +81,7 @@ impl Backlog {
                      the end of the log at {end}"
                 );
                 let hint = "reset the group's offset, or select the other partitions with -p";
-                return Err(Failure::failed("offset_out_of_range", message).hint(hint).into());
+                return Err(Failure::failed(Code::OffsetOutOfRange, message).hint(hint).into());
             }
         }
 

@@ -25,7 +25,7 @@ use super::plan::Plan;
 use super::range_scan::next_event;
 use super::sink::Sink;
 use super::stdout::FlushUntil;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -163,7 +163,7 @@ fn check_shared_keys(partitions: &[Partition]) -> Result<(), Failure> {
                 count_of(count as u64, "key")
             );
             let hint = "-p N prints the last records of one partition, which may be stale";
-            return Err(Failure::failed("ambiguous_keys", message).hint(hint));
+            return Err(Failure::failed(Code::AmbiguousKeys, message).hint(hint));
         }
     }
     Ok(())
@@ -211,7 +211,7 @@ pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> a
                 "{}: compaction or retention removed {count} of the result during the run",
                 partition.tp
             );
-            sink.report_incomplete(consumer, &Failure::failed("source_cut", message));
+            sink.report_incomplete(consumer, &Failure::failed(Code::SourceCut, message));
         }
     }
 
@@ -224,7 +224,7 @@ pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> a
             names.join(", ")
         );
         let hint = "omit the end in -o to get the current values";
-        sink.report_incomplete(consumer, &Failure::failed("source_cut", message).hint(hint));
+        sink.report_incomplete(consumer, &Failure::failed(Code::SourceCut, message).hint(hint));
     }
 
     let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
@@ -243,7 +243,7 @@ async fn run_pass(
     plan: &Plan,
 ) -> anyhow::Result<ControlFlow<()>> {
     let truncated = |tp: &TopicPartition| {
-        Failure::failed("source_cut", format!("{tp} was truncated while it was read"))
+        Failure::failed(Code::SourceCut, format!("{tp} was truncated while it was read"))
             .hint("run the command again")
     };
     // Each round reads up to the ends that the previous round left.

@@ -12,10 +12,10 @@ use super::committer::Committer;
 use super::mode::Mode;
 use super::options::Options;
 use super::processed::{Processed, RunEnd, wait_for_reader};
-use super::replay::{READER_FAILED, list_offsets, not_moved_back};
+use super::replay::{list_offsets, not_moved_back};
 use super::stdout::TrackedStdout;
 use super::timeouts::POLL_TIMEOUT;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::process::signals::Shutdown;
 use crate::session::Session;
@@ -151,7 +151,7 @@ impl Membership {
             return committed;
         }
         let hint = "to commit each record once it is processed, use --exec COMMAND";
-        Err(Failure::failed(READER_FAILED, message).hint(hint).into())
+        Err(Failure::failed(Code::ReaderFailed, message).hint(hint).into())
     }
 
     /// Commits the final offsets, and retries retriable errors for a short time.
@@ -183,7 +183,7 @@ impl Membership {
                          redelivered: {error}"
                     ),
                 );
-                return Err(Failure { code: "not_committed", ..failure }.into());
+                return Err(Failure { code: Code::NotCommitted, ..failure }.into());
             }
             tokio::time::sleep(POLL_TIMEOUT).await;
         }
@@ -193,7 +193,7 @@ impl Membership {
                            topic was deleted); records may be redelivered";
             let runs_commands = self.finished_count.is_some();
             if runs_commands {
-                return Err(Failure::failed("not_committed", message).into());
+                return Err(Failure::failed(Code::NotCommitted, message).into());
             }
             self.out.warn(message);
         } else if self.committer.take_evicted() {

@@ -17,7 +17,7 @@ use super::stdout::FlushUntil;
 use super::timeouts::{NOTICE_AFTER, POLL_TIMEOUT};
 use super::transactions;
 use super::watch::Follower;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 use crate::output::{self, Unit};
 
@@ -443,7 +443,7 @@ impl<'p, 'a> Poller<'p, 'a> {
     pub fn timed_out(&self) -> anyhow::Result<()> {
         if self.is_awaiting_assignment() {
             let failure = Failure::failed(
-                "timeout",
+                Code::Timeout,
                 "timed out waiting for a partition assignment (--timeout)",
             )
             .hint(SLOW_REBALANCE_HINT);
@@ -482,6 +482,6 @@ impl<'p, 'a> Poller<'p, 'a> {
                 }
             }
         };
-        Err(Failure::failed("timeout", message).into())
+        Err(Failure::failed(Code::Timeout, message).into())
     }
 }

@@ -15,7 +15,7 @@ use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
 use super::options::{Layout, Options};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 pub struct Printer<'a> {
     options: &'a Options,
@@ -259,7 +259,7 @@ fn write_results(
                 let RecordView { topic, partition, offset, .. } = view;
                 let message =
                     format!("--jq failed at {topic}-{partition}, offset {offset}: {reason}");
-                Failure::failed("jq_failed", message)
+                Failure::failed(Code::JqFailed, message)
                     .hint("name the columns, as in --jq '.value | {id, total}'")
             })?,
             Layout::Plain { end, .. } => {

@@ -6,7 +6,7 @@ use klog::client::Consumer;
 use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader};
 
 use super::sink::{Interrupted, Sink};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 /// Returns the next event, or `None` once all ranges have ended. Only the wait in this call counts
 /// towards `--timeout`, and `timed_out` is the message for it.
@@ -27,7 +27,7 @@ pub async fn next_event(
         }
         let is_overdue = sink.options.timeout.is_some_and(|timeout| started.elapsed() >= timeout);
         if is_overdue && !reader.is_done() {
-            return Err(Failure::failed("timeout", format!("{timed_out} (--timeout)")).into());
+            return Err(Failure::failed(Code::Timeout, format!("{timed_out} (--timeout)")).into());
         }
     }
     Ok(None)

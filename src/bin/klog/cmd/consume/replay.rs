@@ -4,11 +4,7 @@ use std::collections::BTreeMap;
 
 use klog::types::{Offset, TopicPartition};
 
-use crate::error::Failure;
-
-/// The error codes.
-pub const READER_FAILED: &str = "reader_failed";
-pub const NOT_MOVED_BACK: &str = "not_moved_back";
+use crate::error::{Code, Failure};
 
 /// Lists the offsets for a message.
 pub fn list_offsets(offsets: &BTreeMap<TopicPartition, Offset>) -> String {
@@ -23,7 +19,7 @@ pub fn not_moved_back(offsets: &BTreeMap<TopicPartition, Offset>, reason: &str) 
         "cannot move the group back to its unprocessed records at {}: {reason}",
         list_offsets(offsets)
     );
-    Failure::failed(NOT_MOVED_BACK, message).hint(
+    Failure::failed(Code::NotMovedBack, message).hint(
         "stop the group's members, then run for each partition: klog group reset GROUP -t \
          TOPIC:PARTITION --to OFFSET",
     )

@@ -10,7 +10,7 @@ use klog::types::{TopicName, TopicPartition};
 use super::options::Options;
 use super::subscription::Subscription;
 use crate::cmd::topic;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::session::Session;
 
 /// Returns the topics to consume. Patterns select from the topics that exist now.
@@ -33,7 +33,7 @@ pub fn topics(
         options.subscription.select(&cluster).into_iter().map(|topic| topic.name.clone()).collect();
     if found.is_empty() && !in_group {
         let failure = Failure::failed(
-            "unknown_topic",
+            Code::UnknownTopic,
             format!("no topic matches '{}'", options.topics.join("', '")),
         );
         return Err(failure.hint("see 'klog topic list'").into());
@@ -60,7 +60,7 @@ pub fn partitions(
                 "no topic matching '{}' has any of the requested partitions",
                 options.topics.join("', '")
             );
-            return Err(Failure::failed("unknown_partition", message).into());
+            return Err(Failure::failed(Code::UnknownPartition, message).into());
         }
     }
     Ok(tps)

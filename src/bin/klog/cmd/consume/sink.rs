@@ -15,11 +15,10 @@ use super::mode::Mode;
 use super::options::{Layout, Options};
 use super::printer::Printer;
 use super::processed::RunEnd;
-use super::replay::{NOT_MOVED_BACK, READER_FAILED};
 use super::search_progress::SearchProgress;
 use super::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
 use super::timeouts::POLL_TIMEOUT;
-use crate::error::{self, FAILED, Failure, SilentExit};
+use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::count_of;
 use crate::process::signals::Shutdown;
@@ -279,7 +278,7 @@ impl<'a> Sink<'a> {
                 // The user must still learn where the group is.
                 if let Err(second) = committed
                     && let Some(failure) = second.downcast_ref::<Failure>()
-                    && [READER_FAILED, NOT_MOVED_BACK].contains(&failure.code)
+                    && [Code::ReaderFailed, Code::NotMovedBack].contains(&failure.code)
                 {
                     self.out.error(failure);
                 }

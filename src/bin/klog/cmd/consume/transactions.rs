@@ -10,7 +10,7 @@ use klog::internal::tools::offsets::Watermarks;
 use klog::types::{Offset, TopicPartition};
 
 use super::timeouts::POLL_TIMEOUT;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -69,7 +69,7 @@ pub fn check_wait(
             "timed out: {tp} is readable only up to offset {} of {} because of an open transaction",
             offsets.start, offsets.end
         );
-        return Err(Failure::failed("timeout", message).hint(format!(
+        return Err(Failure::failed(Code::Timeout, message).hint(format!(
             "see 'klog txn producers {}', or wait longer with --timeout",
             tp.topic
         )));

@@ -8,7 +8,7 @@ use crate::cmd::config_entry::{ConfigRow, assigned_values};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::keys::NameKey;
 use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
@@ -115,7 +115,8 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         report.add(ConfigRow::of(entry));
     }
     for key in keys.into_iter().filter(|key| entries.iter().all(|entry| entry.name != *key)) {
-        let failure = Failure::failed("unknown_setting", format!("unknown group config '{key}'"));
+        let failure =
+            Failure::failed(Code::UnknownSetting, format!("unknown group config '{key}'"));
         report.fail(
             NameKey { name: key },
             failure.hint(format!(

@@ -6,7 +6,6 @@ use serde::Serialize;
 
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
 use crate::output::keys::PartitionKey;
 use crate::session::Session;
 
@@ -45,10 +44,8 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let committed = session.block_on(fetch_offsets(&session.client.admin(), group))?;
     if committed.is_empty() {
-        let failure = Failure::failed(
-            "nothing_committed",
-            format!("group '{group}' has no committed offsets"),
-        );
+        let failure =
+            super::no_offsets(&session, group, format!("group '{group}' has no committed offsets"));
         return Err(failure
             .hint(
                 "list groups with 'klog group list'; offsets are hidden for topics that you are \

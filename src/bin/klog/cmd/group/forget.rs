@@ -10,7 +10,6 @@ use super::GroupPartitionKey;
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
 use crate::output::report::{Report, Row, count_of};
 use crate::session::Session;
 
@@ -146,7 +145,7 @@ fn missing_offsets_error(session: &Session, group: &str, topic: &str) -> anyhow:
         }
     }
     let message = format!("group '{group}' has no committed offsets for topic '{topic}'");
-    Failure::failed("nothing_committed", message).into()
+    super::no_offsets(session, group, message).into()
 }
 
 /// Predicts the error with which the coordinator would refuse to delete a topic's offsets.

@@ -8,8 +8,8 @@ use super::unknown;
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
 use crate::error::hints::shell_quote;
+use crate::error::{Code, Failure};
 use crate::output::report::{Report, Row, count_of, or_dash};
 use crate::session::Session;
 
@@ -94,7 +94,7 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "members");
     for name in names.iter().filter(|name| !members.iter().any(|member| has_name(member, name))) {
         let failure =
-            Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));
+            Failure::failed(Code::UnknownMember, format!("group '{group}' has no member '{name}'"));
         report.fail(
             MemberKey { group, member: name, client_id: None },
             failure
@@ -144,7 +144,7 @@ fn describe_members(
         {
             let message =
                 format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
-            return Err(Failure::failed("group_type", message)
+            return Err(Failure::failed(Code::GroupType, message)
                 .hint("stop the application instead")
                 .into());
         }

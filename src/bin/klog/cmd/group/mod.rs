@@ -12,7 +12,6 @@ mod wait;
 
 use std::io::{self, IsTerminal as _};
 
-use klog::client::ErrorCode;
 use klog::internal::tools::admin::groups::{self, GroupState};
 use klog::internal::tools::admin::lag::LagSnapshot;
 use klog::internal::tools::admin::marker_lag;
@@ -23,12 +22,11 @@ use serde::Serialize;
 use crate::args;
 use crate::cmd::topic::Missing;
 use crate::command::{Scope, Subcommand};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::keys::PartitionKey;
 use crate::session::Session;
 
 /// The error code for a group that does not exist.
-const UNKNOWN: &str = "unknown_group";
 
 pub fn command() -> Subcommand {
     Subcommand::group("group", "Inspect consumer and share groups and manage their offsets")
@@ -50,8 +48,15 @@ pub fn command() -> Subcommand {
         ])
 }
 
+/// Returns the failure for a group that lacks committed offsets, perhaps because it does not exist.
+fn no_offsets(session: &Session, group: &str, message: String) -> Failure {
+    let state = session.block_on(GroupState::fetch(&session.client.admin(), group));
+    let is_missing = state.is_ok_and(|state| !state.exists());
+    Failure::failed(if is_missing { Code::UnknownGroup } else { Code::NothingCommitted }, message)
+}
+
 pub fn unknown(group: &str) -> Failure {
-    Failure::failed(UNKNOWN, format!("group '{group}' does not exist"))
+    Failure::failed(Code::UnknownGroup, format!("group '{group}' does not exist"))
         .hint("list groups with 'klog group list'")
 }
 
@@ -119,7 +124,7 @@ impl GroupSelector {
         missing.extend(unmatched.map(|(text, _)| {
             Missing {
                 name: text.clone(),
-                failure: Failure::failed(UNKNOWN, format!("no group matches '{text}'"))
+                failure: Failure::failed(Code::UnknownGroup, format!("no group matches '{text}'"))
                     .hint("list groups with 'klog group list'"),
             }
         }));
@@ -135,10 +140,8 @@ impl GroupSelector {
         let existing = |group: GroupState| {
             if group.exists() { Ok(group) } else { Err(unknown(&group.info.group).into()) }
         };
-        let is_gone = |error: &anyhow::Error| {
-            [UNKNOWN, ErrorCode::GroupIdNotFound.name()]
-                .contains(&crate::error::classify(error).code)
-        };
+        let is_gone =
+            |error: &anyhow::Error| crate::error::classify(error).code == Code::UnknownGroup;
         let results =
             session.block_on(groups::describe(&session.client.admin(), names)).into_iter();
         results

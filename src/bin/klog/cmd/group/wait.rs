@@ -15,7 +15,7 @@ use crate::args;
 use crate::cmd::topic::wait::{TimeoutArgs, session_config};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 use crate::session::Session;
 
@@ -148,7 +148,7 @@ fn wait_until_ready<'a>(
             "--ready works only on a running local cluster, and {} is not one",
             config.client.bootstrap_servers.join(",")
         );
-        return Err(Failure::failed("not_local", message)
+        return Err(Failure::failed(Code::NotLocal, message)
             .hint(
                 "start one with 'klog cluster up', or use --members and auto.offset.reset=earliest",
             )

@@ -14,7 +14,7 @@ use super::recovery::{Recovery, RejectedRecords};
 use super::sink::Sink;
 use super::stall::warn_when_stalled;
 use super::tracker::DeliveryTracker;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::stream_metadata;
 use crate::process::signals::ShutdownFd;
 use crate::session::Session;
@@ -91,7 +91,7 @@ impl Shipper<'_> {
         while let Err(error) = result {
             let recovery = self.tracker.recovery().unwrap_or_else(|| Recovery::of(&error));
             let is_interrupted =
-                self.shutdown.is_requested() && error::classify(&error).code == "interrupted";
+                self.shutdown.is_requested() && error::classify(&error).code == Code::Interrupted;
             match recovery {
                 Recovery::Stop if !is_interrupted => return Err(error),
                 Recovery::Stop => sink.discard_transaction(),
@@ -120,7 +120,7 @@ impl Shipper<'_> {
         if self.store.is_superseded(self.session.endpoint(), &self.session.out)? {
             let message = format!("another shipper has taken over transactional id '{}'", self.id);
             let hint = "run one shipper for these files, or give each its own id with --txn";
-            return Err(Failure::failed("fenced", message).hint(hint).into());
+            return Err(Failure::failed(Code::Fenced, message).hint(hint).into());
         }
         sink.replace_producer()?;
         self.attempt(sink)

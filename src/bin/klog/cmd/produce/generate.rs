@@ -17,7 +17,7 @@ use super::input::InputStats;
 use super::options::{Input, Options};
 use super::sink::Sink;
 use super::tracker::DeliveryTracker;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::{Output, Unit};
 use crate::process::signals::ShutdownFd;
 
@@ -234,7 +234,7 @@ fn generator_for(
     options: &GenerateOptions,
 ) -> Result<Generator, Failure> {
     let failure = |reason: String| {
-        Failure::failed("bad_input", format!("cannot generate records from {name}: {reason}"))
+        Failure::failed(Code::BadInput, format!("cannot generate records from {name}: {reason}"))
     };
     let schema = match serializer.schema() {
         Some(schema) => schema.clone(),
@@ -284,7 +284,7 @@ fn generator_for_example(input: &Input, options: &GenerateOptions) -> anyhow::Re
     let mut bytes = Vec::new();
     reader.take(EXAMPLE_BYTES_MAX + 1).read_to_end(&mut bytes).context(name.clone())?;
     let failure = |reason: String| {
-        Failure::failed("bad_input", format!("cannot generate records from {name}: {reason}"))
+        Failure::failed(Code::BadInput, format!("cannot generate records from {name}: {reason}"))
     };
     if bytes.len() as u64 > EXAMPLE_BYTES_MAX {
         return Err(failure(format!("it exceeds {} MiB", EXAMPLE_BYTES_MAX >> 20)).into());

@@ -16,7 +16,7 @@ use super::replay::Replay;
 use super::sink::Sink;
 use super::source::{FillResult, Source, TERMINAL_LINE_BYTES_MAX};
 use super::tracker::DeliveryTracker;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::report::format_size;
 use crate::output::{self, Output, Progress, Unit};
 use crate::process::parallel::{in_order, threads_count};
@@ -346,7 +346,7 @@ impl Feeder<'_, '_> {
         if source.is_avro() {
             self.parser
                 .expect_avro_records()
-                .map_err(|reason| Failure::failed("bad_input", reason))?;
+                .map_err(|reason| Failure::failed(Code::BadInput, reason))?;
             if self.sink.value_schema().is_none() {
                 self.stats.warn_once([AVRO_AS_JSON], out);
             }
@@ -363,7 +363,7 @@ impl Feeder<'_, '_> {
             && let Some((index, reason)) = self.framing.encoding_error(source.bytes())
         {
             let message = format!("line {}: {reason}; no record of this input was sent", index + 1);
-            return Err(Failure::failed("bad_input", message));
+            return Err(Failure::failed(Code::BadInput, message));
         }
         self.stats.warn_once(self.framing.encoding_warning(source.bytes()), out);
         Ok(())
@@ -519,7 +519,7 @@ impl Feeder<'_, '_> {
                     let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
                     let number = count_record();
                     let message = format!("{line}record {number}: {reason}; stopped reading");
-                    return Ok(Some(Stop::Unreadable(Failure::failed("bad_input", message))));
+                    return Ok(Some(Stop::Unreadable(Failure::failed(Code::BadInput, message))));
                 }
             }
 
@@ -566,7 +566,7 @@ fn record_too_long(
         "record {number}: still incomplete after {read}, but the limit is {limit} \
          (max.request.size); stopped reading"
     );
-    let failure = Failure::failed("bad_input", message);
+    let failure = Failure::failed(Code::BadInput, message);
     if matches!(framing, Framing::Lines { .. } | Framing::Delimited(_)) {
         failure.hint("set the record delimiter with -D")
     } else {

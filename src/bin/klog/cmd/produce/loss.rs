@@ -11,7 +11,7 @@ use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::options::{OnExpired, Options};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::session::Session;
 
 /// Checks each record before it is sent.
@@ -142,7 +142,7 @@ impl<'a> LossGuard<'a> {
                 format!("{mismatch}; the topic {compaction}, and a tombstone would not delete it");
             let hint = "partition all records by key with --partitioner murmur2, or pass \
                  --keep-partitions if the topic's producers partition like the input";
-            return Err(Failure::failed("wrong_partition", message).hint(hint).into());
+            return Err(Failure::failed(Code::WrongPartition, message).hint(hint).into());
         }
 
         if self.uncompacted.is_empty() {

@@ -7,7 +7,7 @@ use klog::client::{ClientError, DeliveryReport, ErrorCode, NewRecord};
 use klog::internal::tools::copy::progress::is_recoverable;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 /// How to get past a failure.
 #[derive(Clone, Default)]
@@ -79,7 +79,7 @@ impl RejectedRecords {
         if self.0.is_empty() {
             return None;
         }
-        Some(Failure::failed("not_stored", self.0.get(&hash_of(record))?))
+        Some(Failure::failed(Code::NotStored, self.0.get(&hash_of(record))?))
     }
 }
 

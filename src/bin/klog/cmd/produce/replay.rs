@@ -10,7 +10,7 @@ use klog::internal::records::record::InputRecord;
 use klog::internal::types::OrderBy as _;
 
 use super::sink::Sink;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::process::signals::ShutdownFd;
 
@@ -78,7 +78,7 @@ impl Replay {
         let Some(timestamp) = timestamp.or_else(|| self.latest_ms.values().max().copied()) else {
             let message = format!("--speed needs timestamps, but record {number} has none");
             return Err(
-                Failure::failed("bad_input", message).hint("set a pace with --rate instead")
+                Failure::failed(Code::BadInput, message).hint("set a pace with --rate instead")
             );
         };
         let partition = (record.topic.as_deref().map(str::to_owned), record.partition);

@@ -22,7 +22,7 @@ use super::recovery::RejectedRecords;
 use super::stdout::BackgroundStdout;
 use super::tracker::{self, DeliveryTracker};
 use super::writers::TopicWriters;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
 use crate::process::signals::{Ready, ShutdownFd};
@@ -298,7 +298,7 @@ impl<'a> Sink<'a> {
             (Some(writer), _) => Ok((writer, &mut self.writers.guard)),
             (None, Some(topic)) => self.writers.get_or_open(&self.producer, topic),
             (None, None) => {
-                Err(Failure::failed("no_topic", "no topic in the record or on the command line"))
+                Err(Failure::failed(Code::NoTopic, "no topic in the record or on the command line"))
             }
         };
         let (writer, guard) = match writer {
@@ -343,15 +343,20 @@ impl<'a> Sink<'a> {
                     // The topic has the partition now, so retry.
                     return self.send(parsed, extra, input, number, shutdown);
                 }
-                let mut failure = Failure::failed("not_stored", error.to_string());
+                let mut failure = Failure::failed(Code::UnknownPartition, error.to_string());
                 if self.options.partition.is_none() && !self.has_shown_partition_hint {
                     self.has_shown_partition_hint = true;
                     failure = failure.hint(MISSING_PARTITION_HINT);
                 }
                 self.tracker.reject(number, topic, &record, failure);
             }
-            Err(error @ (PushError::TooLarge { .. } | PushError::Full { .. })) => {
-                let failure = Failure::failed("not_stored", error.to_string());
+            Err(error @ PushError::TooLarge { .. }) => {
+                let failure =
+                    Failure::failed(Code::Kafka(ErrorCode::MessageTooLarge), error.to_string());
+                self.tracker.reject(number, topic, &record, failure);
+            }
+            Err(error @ PushError::Full { .. }) => {
+                let failure = Failure::failed(Code::NotStored, error.to_string());
                 self.tracker.reject(number, topic, &record, failure);
             }
         }
@@ -373,7 +378,7 @@ impl<'a> Sink<'a> {
     /// Fails if the transaction can no longer be committed, so that reading stops early.
     pub fn check(&self) -> anyhow::Result<()> {
         if self.options.txn.is_some() && self.tracker.has_failed_transaction() {
-            return Err(Failure::failed("not_stored", "a record was not stored").into());
+            return Err(Failure::failed(Code::NotStored, "a record was not stored").into());
         }
         Ok(())
     }
@@ -441,7 +446,7 @@ impl<'a> Sink<'a> {
         let mut failure =
             self.tracker.take_transaction_failure().unwrap_or_else(|| error::classify(&error));
         if [ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidTxnState]
-            .map(ErrorCode::name)
+            .map(Code::from)
             .contains(&failure.code)
         {
             failure = failure.hint(TRANSACTION_ENDED_HINT);
@@ -550,7 +555,7 @@ impl<'a> Sink<'a> {
             for broker in self.session.block_on(self.producer.disconnected_brokers()) {
                 let message =
                     format!("broker {broker} closed the connection, so records may have been lost");
-                let failure = Failure::failed("not_stored", message);
+                let failure = Failure::failed(Code::NotStored, message);
                 self.tracker.report_input_error(failure.hint("use --acks 1 or all to see errors"));
             }
         }

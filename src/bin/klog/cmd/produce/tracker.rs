@@ -19,7 +19,7 @@ use super::options::Options;
 use super::origins::{LineRun, Origins};
 use super::recovery::{Recovery, RejectedRecords};
 use super::stdout::BackgroundStdout;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 
 /// The number of errors that are printed individually.
@@ -228,7 +228,7 @@ impl DeliveryTracker {
         let message = format!("{}: {}", state.origins.describe(number), failure.message);
         state.report_rejection(
             self.out,
-            Failure { hint: failure.hint, ..Failure::failed("not_stored", message) },
+            Failure { hint: failure.hint, ..Failure::failed(Code::NotStored, message) },
         );
     }
 
@@ -318,7 +318,10 @@ impl DeliveryTracker {
         state.save_line();
         state.report_rejection(
             self.out,
-            Failure::failed("bad_input", format!("{}: {reason}", state.origins.describe(number))),
+            Failure::failed(
+                Code::BadInput,
+                format!("{}: {reason}", state.origins.describe(number)),
+            ),
         );
     }
 
@@ -489,5 +492,5 @@ impl State {
 }
 
 fn unwritable(error: std::io::Error) -> Failure {
-    Failure::failed("io", format!("cannot write the --failed file: {error}"))
+    Failure::failed(Code::Io, format!("cannot write the --failed file: {error}"))
 }

@@ -12,7 +12,7 @@ use super::auto_create;
 use super::command::CreateSpec;
 use super::loss::LossGuard;
 use super::options::Options;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
 use crate::session::Session;
@@ -75,7 +75,7 @@ impl<'a> TopicWriters<'a> {
             if let Some((_, reason)) =
                 self.missing.get(topic).filter(|(until, _)| Instant::now() < *until)
             {
-                return Err(Failure::failed("unknown_topic", reason));
+                return Err(Failure::failed(Code::UnknownTopic, reason));
             }
 
             let name = TopicName::new(topic)
@@ -172,7 +172,7 @@ impl<'a> TopicWriters<'a> {
             }
             Some(Err(_)) | None => {
                 let failure = Failure::failed(
-                    "unknown_topic",
+                    Code::UnknownTopic,
                     format!("{missing}, and the cluster did not create it automatically"),
                 );
                 let hint = "use --create or 'klog topic create'; both report the reason if \

@@ -391,7 +391,6 @@ fn bind(flag: &str, address: &str) -> Result<TcpListener, Failure> {
     let address = parse_listen_address(address)
         .map_err(|reason| Failure::usage(format!("{flag}: {reason}")))?;
     bind_listener(&address).map_err(|error| {
-        Failure::failed("io", format!("cannot listen on {address}: {error}"))
-            .hint(format!("choose another address with {flag}"))
+        Failure::cannot_listen(&address, &error).hint(format!("choose another address with {flag}"))
     })
 }

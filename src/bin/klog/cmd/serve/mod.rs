@@ -26,7 +26,7 @@ use super::schema::serve::EmbeddedRegistry;
 use crate::command::{Names, Subcommand};
 use crate::containers::image::environment::Environment;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use args::{LogFormat, ServeArgs};
 use logging::Log;
@@ -306,7 +306,7 @@ fn start_error(error: StartError) -> anyhow::Error {
         StartError::Listen { error: cause, .. }
             if cause.kind() == std::io::ErrorKind::AddrInUse =>
         {
-            Failure::failed("port_taken", error.to_string())
+            Failure::failed(Code::PortTaken, error.to_string())
                 .hint(
                     "find the process with 'ss -ltnp', or use another port (0 selects a free one)",
                 )

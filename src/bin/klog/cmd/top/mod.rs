@@ -25,7 +25,7 @@ use super::topic::{Missing, TopicSelector};
 use crate::args::{self, patterns};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::process::signals::Shutdown;
 use crate::session::{self, Session};
@@ -259,7 +259,7 @@ async fn watch(
             sample = samples.recv() => {
                 let Some(sample) = sample else {
                     let message = "cluster polling stopped unexpectedly";
-                    return Err(Failure::failed("failed", message).into());
+                    return Err(Failure::failed(Code::Failed, message).into());
                 };
                 dashboard = Dashboard::new(before.as_ref(), &sample);
                 before = Some(sample);

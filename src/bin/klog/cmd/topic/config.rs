@@ -17,7 +17,7 @@ use crate::args::{self, ConfirmArgs, KeyValue, items};
 use crate::cmd::config_entry::{ConfigRow, assigned_values, note_ineffective_configs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::keys::NameKey;
 use crate::output::report::{Report, Row};
@@ -158,7 +158,7 @@ fn show(entries: &[ConfigEntry], out: Output, topic: &str, keys: &[&str]) -> any
 }
 
 fn unknown_config(topic: &str, key: &str) -> Failure {
-    Failure::failed("unknown_setting", format!("unknown topic config '{key}'"))
+    Failure::failed(Code::UnknownSetting, format!("unknown topic config '{key}'"))
         .hint(format!("list configs with 'klog topic config get {topic}'"))
 }
 

@@ -10,7 +10,7 @@ mod transform;
 
 use std::time::Instant;
 
-use klog::client::ClientError;
+use klog::client::{ClientError, ErrorCode};
 use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::internal::tools::copy::{Copier, CopyOutcome, Transform};
 use klog::internal::tools::read::pipeline::Map;
@@ -28,7 +28,7 @@ use super::filter::Filter;
 use crate::cmd::pipeline;
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
@@ -184,12 +184,14 @@ fn explain(error: ResumeError) -> anyhow::Error {
         ResumeError::OtherTarget { .. } => {
             let hint =
                 format!("each target needs its own transactional id; with a new id, {APPEND_HINT}");
-            Failure::failed("topic_exists", error.to_string()).hint(hint).into()
+            Failure::failed(Code::Kafka(ErrorCode::TopicAlreadyExists), error.to_string())
+                .hint(hint)
+                .into()
         }
         ResumeError::FilterChanged(_) => {
             let hint = "repeat their filters, --map and the variables that it reads, or start a new copy \
                  with another --txn";
-            Failure::failed("filter_changed", error.to_string()).hint(hint).into()
+            Failure::failed(Code::FilterChanged, error.to_string()).hint(hint).into()
         }
         ResumeError::Client(error) => error.into(),
         ResumeError::Tool(error) => error.into(),

@@ -8,6 +8,7 @@ use super::TopicSelector;
 use crate::args::ConfirmArgs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
+use crate::error::Code;
 use crate::output::keys::NameKey;
 use crate::output::report::{Report, Row};
 use crate::session::Session;
@@ -103,7 +104,7 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 
     for missing in missing {
         let key = NameKey { name: &missing.name };
-        if missing.failure.code != "unknown_topic" {
+        if missing.failure.code != Code::UnknownTopic {
             report.fail(key, missing.failure);
         } else if if_exists {
             report.add(DeleteRow::missing(&missing.name));

@@ -19,7 +19,7 @@ use super::count::MemoryArgs;
 use crate::args;
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::Unit;
 use crate::output::report::count_of;
 use crate::session::{self, Session, registry};
@@ -209,7 +209,7 @@ fn require_same_partitions([a, b]: &[DiffTopic<'_>; 2]) -> Result<(), Failure> {
         b.name,
         b.ranges.len()
     );
-    Err(Failure::failed("partition_counts_differ", message)
+    Err(Failure::failed(Code::PartitionCountsDiffer, message)
         .hint("use --by-key to compare the current value of each key"))
 }
 

@@ -119,7 +119,7 @@ impl Filter {
     pub fn tool_error(&self, error: PipelineError) -> ToolError {
         let failure = Failure::from(error);
         ToolError {
-            kind: ToolErrorKind::FilterFailed(failure.code),
+            kind: ToolErrorKind::FilterFailed(failure.code.name()),
             hint: self.out.hint(&failure),
             message: failure.message,
         }

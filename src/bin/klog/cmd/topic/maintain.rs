@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::keys::PartitionKey;
 use crate::output::report::{Report, Row, format_size};
 use crate::session::{self, Session};
@@ -108,7 +108,7 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
             "'klog topic {verb}' works only on a running local cluster, and {} is not one",
             brokers.join(",")
         );
-        return Err(Failure::failed("not_local", message)
+        return Err(Failure::failed(Code::NotLocal, message)
             .hint("start one with 'klog cluster up', or see 'klog cluster list'")
             .into());
     };
@@ -126,7 +126,7 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
             "add '{needed_policy}' to it; see 'klog topic config {}'",
             shell_quote(&args.topic)
         );
-        return Err(Failure::failed("cleanup_policy", message).hint(hint).into());
+        return Err(Failure::failed(Code::CleanupPolicy, message).hint(hint).into());
     }
 
     let replicas = session.block_on(maintain_logs(&home, &topic, action)).map_err(|error| {

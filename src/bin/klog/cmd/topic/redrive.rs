@@ -16,7 +16,7 @@ use crate::args::{self, ConfirmArgs, Partitions};
 use crate::cmd::pipeline::narrow;
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{FAILED, Failure, SilentExit};
+use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Row, count_of, or_dash};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
@@ -278,7 +278,7 @@ fn failures_of(outcome: &RedriveOutcome, again: bool) -> Vec<Failure> {
             count_of(outcome.held_back, "record")
         );
         let hint = "use --overwrite to send such records, or --to for another topic";
-        failures.push(Failure::failed("newer_state", message).hint(hint));
+        failures.push(Failure::failed(Code::NewerState, message).hint(hint));
     }
     failures
 }

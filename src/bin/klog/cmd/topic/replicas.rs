@@ -12,7 +12,7 @@ use super::TopicSelector;
 use crate::args::{self, Assignment, ConfirmArgs, InvalidValue, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::keys::{PartitionKey, TopicKey};
 use crate::output::report::{Report, Row, count_of, list_of};
 use crate::output::{Output, Unit};
@@ -429,7 +429,7 @@ fn report_outcomes(
                 );
                 report.fail(
                     ChangeKey::of(change),
-                    Failure::failed("not_moved", text)
+                    Failure::failed(Code::NotMoved, text)
                         .hint("show its replicas with 'klog topic describe'"),
                 );
             }
@@ -509,7 +509,7 @@ fn wait_for(
 fn timeout_failure(session: &Session, moving: &Reassignment, timeout: Duration) -> Failure {
     if session.client.cluster().partition(&moving.tp).is_some_and(PartitionInfo::is_leaderless) {
         let text = format!("{} has no leader to replicate from", moving.tp);
-        return Failure::failed("not_done", text)
+        return Failure::failed(Code::NotDone, text)
             .hint(format!("restart a broker that has its records; {STILL_RUNNING_HINT}"));
     }
     let awaited: Vec<&BrokerId> =
@@ -524,7 +524,7 @@ fn timeout_failure(session: &Session, moving: &Reassignment, timeout: Duration) 
             timeout.as_secs()
         )
     };
-    Failure::failed("not_done", text)
+    Failure::failed(Code::NotDone, text)
         .hint(format!("{STILL_RUNNING_HINT}; use --timeout to wait longer"))
 }
 

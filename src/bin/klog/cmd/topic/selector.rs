@@ -5,7 +5,7 @@ use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
 use crate::args::{self, Partitions};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -215,7 +215,7 @@ fn unmatched(
         patterns.iter().filter(move |(_, pattern)| !names().any(|name| pattern.is_match(name)));
     unmatched.map(|(text, _)| Missing {
         name: text.clone(),
-        failure: Failure::failed("unknown_topic", format!("no topic matches '{text}'"))
+        failure: Failure::failed(Code::UnknownTopic, format!("no topic matches '{text}'"))
             .hint("list topics with 'klog topic list'"),
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::ClientError;
+use klog::client::{ClientError, ErrorCode};
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::time::now_ms;
 use klog::internal::tools::admin::state_topics;
@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::args::{self, ConfirmArgs, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::keys::PartitionKey;
 use crate::output::report::{Report, Row, count_of};
 use crate::session::Session;
@@ -165,7 +165,7 @@ fn reject_past_end(
             Some((start, end)) if start < end && end.get().unsigned_abs() < offset => {
                 let message = format!("offset {offset} is past the end of {tp} (end offset {end})");
                 let hint = "use -o end to delete all records, or select partitions with -p";
-                let failure = Failure::failed("OFFSET_OUT_OF_RANGE", message).hint(hint);
+                let failure = Failure::failed(Code::OffsetOutOfRange, message).hint(hint);
                 report.fail(PartitionKey::of(&tp), failure);
             }
             Some(_) | None => valid.push((tp, to)),
@@ -205,7 +205,7 @@ fn keep_untimed_records(
             adjusted.push((tp, start));
         } else {
             let message = format!("cannot trim {tp} by time: its records have no timestamps");
-            let failure = Failure::failed("no_timestamps", message);
+            let failure = Failure::failed(Code::NoTimestamps, message);
             report.fail(PartitionKey::of(&tp), failure.hint("pass an offset to -o instead"));
         }
     }
@@ -224,7 +224,7 @@ fn reject_internal(tps: &[TopicPartition], topic: &str) -> Result<(), Failure> {
     }
     let message = format!("cannot trim internal topic '{topic}'");
     let hint = "brokers compact it; remove a group's committed offsets with 'klog group delete'";
-    Err(Failure::failed("INVALID_TOPIC_EXCEPTION", message).hint(hint))
+    Err(Failure::failed(Code::Kafka(ErrorCode::InvalidTopicException), message).hint(hint))
 }
 
 /// The broker also rejects this, but without a reason, and not in a dry run.
@@ -233,7 +233,7 @@ fn reject_compacted(policy: &str, topic: &TopicName) -> Result<(), Failure> {
         return Ok(());
     }
     let failure = Failure::failed(
-        "POLICY_VIOLATION",
+        Code::Kafka(ErrorCode::PolicyViolation),
         format!("cannot trim compacted topic '{topic}' (cleanup.policy=compact)"),
     );
     if let Some(dependents) = state_topics::dependents(topic) {

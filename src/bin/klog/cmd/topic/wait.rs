@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::args;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 use crate::session::{self, CommandProperties, Session, SessionConfig};
 
@@ -50,7 +50,7 @@ impl TimeoutArgs {
                 "records are gone that {subject} has not committed: {}",
                 list(shortfall.lost)
             );
-            return Err(Failure::failed("records_lost", message)
+            return Err(Failure::failed(Code::RecordsLost, message)
                 .hint("check the topic's retention, and what else deletes its records"));
         }
         if !shortfall.missing.is_empty() {
@@ -59,7 +59,7 @@ impl TimeoutArgs {
                 self.get().as_secs_f64(),
                 list(shortfall.missing)
             );
-            return Err(Failure::failed("timeout", message));
+            return Err(Failure::failed(Code::Timeout, message));
         }
         Ok(())
     }

@@ -9,9 +9,9 @@ use super::hanging::{CoordinatorState, HIDDEN_IDS, has_hidden_ids, still_open};
 use crate::args::{self, ConfirmArgs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
 use crate::error::hints::ASK_ADMIN;
 use crate::error::hints::shell_quote;
+use crate::error::{Code, Failure};
 use crate::output::keys::{PartitionKey, TransactionKey};
 use crate::output::report::{Report, Row};
 use crate::session::Session;
@@ -217,7 +217,7 @@ fn abort(
 
 fn already_ended(transaction: &str) -> Failure {
     Failure::failed(
-        "unknown_transaction",
+        Code::UnknownTransaction,
         format!("{transaction} has already ended and may have committed; nothing was aborted"),
     )
 }
@@ -271,7 +271,7 @@ fn find_producer(
     let Some(producer) = producers.into_iter().find(|producer| producer.open_from == Some(offset))
     else {
         let failure = Failure::failed(
-            "unknown_transaction",
+            Code::UnknownTransaction,
             format!("{tp}: no open transaction begins at offset {offset}"),
         );
         return Err(failure
@@ -293,7 +293,7 @@ fn require_hanging(
     let coordinators = CoordinatorState::read(session, std::slice::from_ref(open))?;
     if let Some(id) = coordinators.owner(tp, producer) {
         let failure = Failure::failed(
-            "not_hanging",
+            Code::NotHanging,
             format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"),
         );
         return Err(failure
@@ -304,7 +304,7 @@ fn require_hanging(
     // still commit.
     if has_hidden_ids(session)? {
         let failure = Failure::failed(
-            "not_known_to_hang",
+            Code::NotKnownToHang,
             format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN_IDS}"),
         );
         return Err(failure

@@ -11,7 +11,7 @@ use crate::args::{self, InvalidValue};
 use crate::cmd::topic::Missing;
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::keys::TransactionKey;
 use crate::output::report::{Report, Row};
 use crate::session::Session;
@@ -146,7 +146,7 @@ pub fn find(
     let missing = unmatched.map(|(name, _)| Missing {
         name: name.clone(),
         failure: Failure::failed(
-            "unknown_transactional_id",
+            Code::UnknownTransactionalId,
             format!("no transactional id matches '{name}'"),
         )
         .hint("list transactional ids with 'klog txn list'"),

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 pub use self::password::new_password;
 
-use crate::error::Failure;
 use crate::error::hints::shell_quote;
+use crate::error::{Code, Failure};
 use crate::output::report::{Report, Row};
 
 use crate::args::{self, ConfirmArgs, InvalidValue};
@@ -187,13 +187,13 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let existing = session.block_on(users::fetch_credentials(&admin, user))?;
     if is_new && !existing.is_empty() {
-        let failure = Failure::failed("user_exists", format!("user '{user}' already exists"));
+        let failure = Failure::failed(Code::UserExists, format!("user '{user}' already exists"));
         return Err(failure
             .hint(format!("to change the password, run: klog user password {}", shell_quote(user)))
             .into());
     }
     if !is_new && existing.is_empty() {
-        let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist"));
+        let failure = Failure::failed(Code::UnknownUser, format!("user '{user}' does not exist"));
         return Err(failure
             .hint(format!("to create the user, run: klog user create {}", shell_quote(user)))
             .into());
@@ -235,7 +235,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
             Ok(removed) if removed.is_empty() => {
                 let suffix = only.map_or(String::new(), |only| format!(" for {only}"));
                 let failure = Failure::failed(
-                    "unknown_user",
+                    Code::UnknownUser,
                     format!("user '{user}' does not exist{suffix}"),
                 );
                 report.fail(UserKey { user }, failure.hint("list users with 'klog user list'"));

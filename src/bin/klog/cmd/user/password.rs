@@ -9,7 +9,7 @@ use nix::sys::termios::{
     LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr,
 };
 
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::process::signals;
 
 const PASSWORD_VARIABLE: &str = "KLOG_NEW_PASSWORD";
@@ -25,18 +25,21 @@ pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Fail
         let password = prompt(&format!("New password for {user}: "))?;
         let retyped = prompt("Retype password: ")?;
         if retyped != password {
-            return Err(Failure::failed("password", "passwords do not match; nothing was changed"));
+            return Err(Failure::failed(
+                Code::Password,
+                "passwords do not match; nothing was changed",
+            ));
         }
         password
     } else {
         let message = format!("cannot prompt for the password of '{user}': no terminal");
         let flag = if from_stdin.is_some() { ", or use --password-stdin" } else { "" };
         let hint = format!("set {PASSWORD_VARIABLE} in the environment{flag}");
-        return Err(Failure::failed("password", message).hint(hint));
+        return Err(Failure::failed(Code::Password, message).hint(hint));
     };
 
     if password.is_empty() {
-        return Err(Failure::failed("password", format!("the password for '{user}' is empty")));
+        return Err(Failure::failed(Code::Password, format!("the password for '{user}' is empty")));
     }
     Ok(password)
 }
@@ -48,7 +51,7 @@ fn read_stdin_line() -> Result<String, Failure> {
 }
 
 fn read_error(error: io::Error) -> Failure {
-    Failure::failed("password", format!("cannot read the password from stdin: {error}"))
+    Failure::failed(Code::Password, format!("cannot read the password from stdin: {error}"))
 }
 
 /// Prompts on the terminal with echo off.
@@ -73,7 +76,7 @@ fn prompt(question: &str) -> Result<String, Failure> {
     let password = line.trim_end_matches(['\r', '\n']);
     if password.contains(|letter: char| letter.is_control() && letter != '\t') {
         return Err(Failure::failed(
-            "password",
+            Code::Password,
             "the password contains a control character (such as ^Z or an arrow key); nothing was \
              changed",
         )

@@ -8,8 +8,8 @@ use klog::types::BrokerId;
 use serde::Serialize;
 
 use super::service::PublishedPort;
-use crate::error::Failure;
 use crate::error::hints::shell_quote;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::output::report::{self, Row as _};
 
@@ -148,6 +148,6 @@ pub fn check_owner(home: &Home, directory: &Path) -> Result<(), Failure> {
          --name {}",
         shell_quote(&name)
     );
-    Err(Failure::failed("different", format!("cluster '{name}' already exists and {owner}"))
+    Err(Failure::failed(Code::Different, format!("cluster '{name}' already exists and {owner}"))
         .hint(hint))
 }

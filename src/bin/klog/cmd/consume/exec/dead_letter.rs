@@ -10,7 +10,7 @@ use klog::types::{TopicName, TopicPartition};
 use super::queue::QueuedRecord;
 use super::runner::Outcome;
 use crate::cmd::consume::subscription::Subscription;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::session::Session;
 
@@ -51,7 +51,7 @@ impl DeadLetters {
             Err(ClientError::UnknownTopic { .. }) => {
                 let message = format!("the dead-letter topic '{topic}' does not exist");
                 let hint = format!("run: klog topic create {topic}");
-                return Err(Failure::failed("unknown_topic", message).hint(hint).into());
+                return Err(Failure::failed(Code::UnknownTopic, message).hint(hint).into());
             }
             Err(error) => return Err(error.into()),
         }

@@ -15,7 +15,7 @@ use super::options::ExecOptions;
 use super::queue::PartitionQueue;
 use super::runner::{Outcome, Runner};
 use crate::cmd::consume::printer::Printer;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
 
@@ -259,7 +259,7 @@ impl<'a> Processor<'a> {
                 count_of(delivery_count.into(), "attempt"),
             );
             let hint = "the next run starts at this record; --dead-letter TOPIC sets it aside";
-            return Err(Failure::failed("exec_failed", message).hint(hint).into());
+            return Err(Failure::failed(Code::ExecFailed, message).hint(hint).into());
         };
         let write = dead_letters.write(tp, &first.queued, delivery_count, outcome);
         self.jobs.start_dead_letter(tp, write);
@@ -278,7 +278,7 @@ impl<'a> Processor<'a> {
              dead letters back",
             dead_letters.topic
         );
-        Err(Failure::failed("too_many_dead_letters", message).hint(hint).into())
+        Err(Failure::failed(Code::TooManyDeadLetters, message).hint(hint).into())
     }
 
     /// Handles the end of a job. While the run `is_stopping`, a failed command is not retried.

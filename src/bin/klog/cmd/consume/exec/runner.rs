@@ -23,7 +23,7 @@ use super::options::ExecOptions;
 use super::process_tree::ProcessTree;
 use super::relay::{Relay, Stream};
 use super::shell::{self, NO_SHELL};
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 
 /// A command is reported after this time or half of its limit, and again whenever its time has
@@ -205,7 +205,7 @@ impl Ending {
         }
         let message = format!("the command of --exec cannot be run ({self}); {}", consequence());
         let hint = "check the program's path and permissions";
-        Err(Failure::failed("exec_failed", message).hint(hint))
+        Err(Failure::failed(Code::ExecFailed, message).hint(hint))
     }
 }
 

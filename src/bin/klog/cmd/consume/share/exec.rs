@@ -22,7 +22,7 @@ use crate::cmd::consume::exec::invocation::Invocation;
 use crate::cmd::consume::exec::process_tree::ProcessTree;
 use crate::cmd::consume::exec::runner::{Outcome, Runner, Running};
 use crate::cmd::consume::printer::Printer;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::is_peer_closed;
 use crate::output::report::count_of;
 use crate::process::signals;
@@ -54,7 +54,7 @@ pub async fn run(
         (None, 0) => Ok(()),
         (None, count) => {
             let message = format!("the command failed for {}", count_of(count as u64, "record"));
-            Err(Failure::failed("exec_failed", message).into())
+            Err(Failure::failed(Code::ExecFailed, message).into())
         }
     }
 }
@@ -276,7 +276,7 @@ impl Workers<'_> {
             );
             let hint = "to continue past such records, set the group's \
                  errors.deadletterqueue.topic.name, or drop them with --discard-failed";
-            return Err(Failure::failed("exec_failed", message).hint(hint).into());
+            return Err(Failure::failed(Code::ExecFailed, message).hint(hint).into());
         }
         self.consecutive_failures = self.consecutive_failures.saturating_add(1);
         let failures = self.consecutive_failures.max(delivery.count().unsigned_abs().into());

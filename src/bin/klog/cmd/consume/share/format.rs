@@ -3,7 +3,7 @@
 use klog::client::{ConsumerRecord, Fetched};
 
 use crate::cmd::consume::printer::Printer;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Formatted {
@@ -26,7 +26,7 @@ pub fn format_record(
         None if is_printed => return Ok(Formatted::Appended),
         None if printer.has_skipped() => return Ok(Formatted::Skipped),
         None => Failure::failed(
-            "jq_failed",
+            Code::JqFailed,
             format!("--jq has no result for {}, offset {}", fetched.tp(), record.offset),
         )
         .hint(

@@ -15,12 +15,11 @@ use super::format::{Formatted, format_record};
 use super::queue::Queue;
 use crate::cmd::consume::printer::Printer;
 use crate::cmd::consume::processed::{Processed, RunEnd, wait_for_reader};
-use crate::cmd::consume::replay::READER_FAILED;
 use crate::cmd::consume::stdout::{
     FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE, keep_lowest,
 };
 use crate::cmd::consume::timeouts::POLL_TIMEOUT;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
 const WINDOW_MAX: usize = 500;
@@ -49,7 +48,7 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>) -> anyhow::Result<
             Processed::Nothing(reason) => {
                 queue.unprocessed = writer.first_accepted;
                 let hint = "to accept each record once it is processed, use --exec COMMAND";
-                return Err(Failure::failed(READER_FAILED, reason).hint(hint).into());
+                return Err(Failure::failed(Code::ReaderFailed, reason).hint(hint).into());
             }
         };
     let accepted = writer.accept(queue, processed_len);

@@ -18,7 +18,7 @@ use crate::cmd::consume::options::Options;
 use crate::cmd::consume::replay::{list_offsets, not_moved_back};
 use crate::cmd::consume::stdout::keep_lowest;
 use crate::cmd::consume::transactions;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
 use crate::process::signals::Shutdown;
@@ -227,7 +227,7 @@ impl<'a> Queue<'a> {
                     "timed out before the end (--timeout), after {}",
                     count_of(self.received, "record")
                 );
-                Err(Failure::failed("timeout", message).into())
+                Err(Failure::failed(Code::Timeout, message).into())
             }
             None => {
                 self.is_finished = has_timed_out;

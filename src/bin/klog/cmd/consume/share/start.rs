@@ -16,8 +16,8 @@ use klog::types::TopicName;
 use super::config::{ISOLATION_CONFIG, READ_COMMITTED, fetch_entries};
 use super::options::ShareOptions;
 use crate::cmd::consume::selection::start_offset;
-use crate::error::Failure;
 use crate::error::hints::shell_quote;
+use crate::error::{Code, Failure};
 use crate::output::Output;
 use crate::output::report::list_of;
 
@@ -102,7 +102,7 @@ pub async fn initialize(
                  {RESET_CONFIG}=earliest",
                 shell_quote(group)
             );
-            return Err(Failure::failed("group_active", message).hint(hint).into());
+            return Err(Failure::failed(Code::GroupActive, message).hint(hint).into());
         }
         result => result?,
     }
@@ -142,7 +142,7 @@ async fn set_safe_configs(
             );
             let hint = "have an administrator create the group with this command and -c 0, or pass \
                  --keep-group-configs";
-            Err(Failure::failed("group_configs", message).hint(hint).into())
+            Err(Failure::failed(Code::GroupConfigs, message).hint(hint).into())
         }
         result => Ok(result?),
     }
@@ -161,7 +161,7 @@ async fn check_type(admin: &Admin, group: &str) -> anyhow::Result<bool> {
     if state.exists() && state.info.kind != GroupKind::Share {
         let message =
             format!("group '{group}' is a {} group, not a share group", state.info.kind.as_str());
-        return Err(Failure::failed("group_type", message)
+        return Err(Failure::failed(Code::GroupType, message)
             .hint("choose another name for --share")
             .into());
     }

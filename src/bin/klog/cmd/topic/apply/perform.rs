@@ -9,7 +9,7 @@ use klog::types::TopicName;
 
 use super::Step;
 use crate::cmd::topic::delete;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::session::Session;
 
 /// Sends the requests of a plan, or has the brokers validate them.
@@ -40,8 +40,10 @@ pub fn impossible(steps: &[Step]) -> BTreeMap<usize, Failure> {
     let mut failures = BTreeMap::new();
     for (index, step) in steps.iter().enumerate() {
         if let Step::Impossible { topic, reason } = step {
-            failures
-                .insert(index, Failure::failed("impossible", format!("topic '{topic}': {reason}")));
+            failures.insert(
+                index,
+                Failure::failed(Code::Impossible, format!("topic '{topic}': {reason}")),
+            );
         }
     }
     failures
@@ -153,7 +155,7 @@ impl<'a> Execution<'a> {
             for (index, topic) in indexes.into_iter().zip(topics) {
                 let text =
                     format!("topic '{topic}' was not deleted because an earlier step failed");
-                self.failures.insert(index, Failure::failed("not_deleted", text));
+                self.failures.insert(index, Failure::failed(Code::NotDeleted, text));
             }
             return;
         }

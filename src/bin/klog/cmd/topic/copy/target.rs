@@ -12,7 +12,7 @@ use super::args::CopyArgs;
 use super::clusters::Clusters;
 use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::cmd::topic::reassignments::Reassignments;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::session::Session;
 
 /// The hint for an existing target.
@@ -101,7 +101,9 @@ pub fn replication_factor(session: &Session, topic: &TopicInfo) -> Option<i16> {
 
 fn creation_error(error: ClientError, args: &CopyArgs) -> anyhow::Error {
     if error.code() == Some(ErrorCode::TopicAlreadyExists) {
-        return Failure::failed("topic_exists", error.to_string()).hint(APPEND_HINT).into();
+        return Failure::failed(Code::Kafka(ErrorCode::TopicAlreadyExists), error.to_string())
+            .hint(APPEND_HINT)
+            .into();
     }
     error::from_config_request(error, Some(ConfigScope::Topic), args.overrides()).into()
 }
@@ -116,7 +118,10 @@ pub fn check_existing(
     let from = &plan.source.name;
     let to = &existing.name;
     if !args.append && !plan.resumes {
-        let failure = Failure::failed("topic_exists", format!("topic '{to}' already exists"));
+        let failure = Failure::failed(
+            Code::Kafka(ErrorCode::TopicAlreadyExists),
+            format!("topic '{to}' already exists"),
+        );
         let hint = match args.txn {
             Some(_) => format!("{NO_CHECKPOINT_HINT}; {APPEND_HINT}"),
             None => {

@@ -17,7 +17,7 @@ use super::deletions::Deletions;
 use crate::cmd::serializer::{SchemaOptions, serializer};
 use crate::cmd::topic::filter::{Filter, variables_in};
 use crate::context::Context;
-use crate::error::{self, Failure};
+use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::session::registry;
 
@@ -154,7 +154,7 @@ impl<'a> RecordTransform<'a> {
 
     fn translation_error(&self, error: TranslateError, record: &RecordView<'_>) -> ToolError {
         let unknown = |flag: &str| {
-            Failure::failed("no_registry", error.to_string()).hint(format!(
+            Failure::failed(Code::NoRegistry, error.to_string()).hint(format!(
                 "name it with {flag} URL, or pass --keep-schema-ids to copy the bytes as they are"
             ))
         };
@@ -167,7 +167,7 @@ impl<'a> RecordTransform<'a> {
         };
         let RecordView { topic, partition, offset, .. } = record;
         ToolError {
-            kind: ToolErrorKind::FilterFailed(failure.code),
+            kind: ToolErrorKind::FilterFailed(failure.code.name()),
             hint: self.out.hint(&failure),
             message: format!(
                 "cannot copy {topic}-{partition}, offset {offset}: {}",
