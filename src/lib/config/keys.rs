@@ -130,7 +130,7 @@ pub static KEYS: &[Key] = table! {
     Topic "errors.deadletterqueue.group.enable" Boolean = "false", ANY, live; "Whether share groups may use the topic as their dead-letter topic."
     Topic "file.delete.delay.ms" Long = "60000", FROM_0, live < "log.segment.delete.delay.ms"; "Delay \
          before a deleted segment's files are removed, in milliseconds. Ignored. klog removes \
-         files immediately, and reads in progress still complete."
+         files immediately."
     Topic "flush.messages" Long = NEVER, FROM_1, live < "log.flush.interval.messages"; "Number of \
          records after which the log's own files are fsynced before the response, whatever acks \
          and write.caching are."
@@ -222,7 +222,7 @@ pub static KEYS: &[Key] = table! {
     Broker "connections.max.reauth.ms" Long = "0", ANY, fixed; "Lifetime of a SASL session, in \
          milliseconds; 0 means no limit. A client that does not re-authenticate in time is \
          disconnected at its next request (KIP-368)."
-    Broker "controlled.shutdown.enable" Boolean = "true", ANY, fixed; "Whether a broker transfers leadership before it stops. Ignored. klog always does."
+    Broker "controlled.shutdown.enable" Boolean = "true", ANY, fixed; "Whether a broker transfers leadership before it stops. Ignored. klog always transfers leadership."
     Broker "controller.listener.names" List = null, ANY, fixed; "Listeners that are not for \
          clients. The first carries traffic between nodes. A standalone broker opens none of \
          them."
@@ -334,8 +334,8 @@ pub static KEYS: &[Key] = table! {
          config flush.ms if log.flush.interval.ms is not set. klog checks once per second for \
          logs to fsync."
     Broker "log.flush.start.offset.checkpoint.interval.ms" Int = "60000", FROM_0, fixed; "Interval \
-         between log start offset checkpoints, in milliseconds. Ignored. klog writes them with \
-         the high watermarks, and before it responds to DeleteRecords."
+         between log start offset checkpoints, in milliseconds. Ignored. klog writes start offsets \
+         with the high watermarks, and before it responds to DeleteRecords."
     Broker "log.index.interval.bytes" Int = "4096", FROM_0, live; "Default for the topic config index.interval.bytes."
     Broker "log.index.size.max.bytes" Int = "10485760", Rule::AtLeast(4), live; "Default for the topic config segment.index.bytes."
     Broker "log.initial.task.delay.ms" Long = "300000", FROM_0, fixed; "Maximum delay from \
@@ -395,7 +395,7 @@ pub static KEYS: &[Key] = table! {
          committed offsets, in bytes. Ignored. klog chooses its own buffer size."
     Broker "offsets.retention.check.interval.ms" Long = "600000", FROM_1, fixed; "Interval between checks for expired committed offsets, in milliseconds."
     Broker "offsets.retention.minutes" Int = "10080", FROM_1, fixed; "How long the committed offsets of an empty group are retained, in minutes."
-    Broker "offsets.topic.compression.codec" Int = "0", ANY, fixed; "Compression codec of __consumer_offsets. Ignored. klog does not compress this topic."
+    Broker "offsets.topic.compression.codec" Int = "0", ANY, fixed; "Compression codec of __consumer_offsets. Ignored. klog does not compress committed offsets."
     Broker "offsets.topic.num.partitions" Int = "50", PARTITIONS, fixed; "Partition count of __consumer_offsets."
     Broker "offsets.topic.replication.factor" Short = "3", FROM_1, fixed; "Replication factor of __consumer_offsets, capped at the number of brokers."
     Broker "offsets.topic.segment.bytes" Int = "104857600", FROM_1, fixed; "Segment size of __consumer_offsets, in bytes."
@@ -464,12 +464,12 @@ pub static KEYS: &[Key] = table! {
          between brokers. klog authenticates nodes with the cluster secret, not with SASL. SSL or \
          SASL_SSL makes require the default of inter.broker.tls.mode."
     Broker "share.coordinator.state.topic.min.isr" Short = "2", FROM_1, fixed; "min.insync.replicas \
-         of the share group state topic. Ignored. klog stores that state in __consumer_offsets."
+         of the share group state topic. Ignored. klog stores share state in __consumer_offsets."
     Broker "share.coordinator.state.topic.num.partitions" Int = "50", FROM_1, fixed; "Partition \
-         count of the share group state topic. Ignored. klog stores that state in \
+         count of the share group state topic. Ignored. klog stores share state in \
          __consumer_offsets."
     Broker "share.coordinator.state.topic.replication.factor" Short = "3", FROM_1, fixed; "Replication \
-         factor of the share group state topic. Ignored. klog stores that state in \
+         factor of the share group state topic. Ignored. klog stores share state in \
          __consumer_offsets."
     Broker "socket.listen.backlog.size" Int = "50", FROM_1, fixed; "Listen backlog size. Ignored. klog uses the system maximum (somaxconn)."
     Broker "socket.receive.buffer.bytes" Int = "102400", ANY, fixed; "Socket receive buffer size, in bytes. Ignored. klog uses the system default."
@@ -513,8 +513,8 @@ pub static KEYS: &[Key] = table! {
     Broker "unclean.leader.election.enable" Boolean = "false", ANY, live; "Default for the topic config unclean.leader.election.enable."
     Group "consumer.assignment.interval.ms" Int = "1000", Rule::Between(0, 15_000), live < "group.consumer.assignment.interval.ms"; "Minimum interval between assignment updates in the group, in milliseconds."
     Group "consumer.assignor.offload.enable" Boolean = "true", ANY, live; "Whether assignments of \
-         a KIP-848 group are computed on a background thread. Ignored. klog computes them during \
-         a heartbeat."
+         a KIP-848 group are computed on a background thread. Ignored. klog computes assignments \
+         during a heartbeat."
     Group "consumer.heartbeat.interval.ms" Int = "5000", FROM_1, live < "group.consumer.heartbeat.interval.ms"; "Heartbeat interval for the group's members, in milliseconds."
     Group "consumer.session.timeout.ms" Int = "45000", FROM_1, live < "group.consumer.session.timeout.ms"; "Time without a heartbeat after which a member is removed from the group, in milliseconds."
     Group "errors.deadletterqueue.copy.record.enable" Boolean = "false", ANY, live; "Whether a \
@@ -526,8 +526,8 @@ pub static KEYS: &[Key] = table! {
          assignment updates in a share group, in milliseconds. Ignored. klog updates an \
          assignment at the member's next heartbeat."
     Group "share.assignor.offload.enable" Boolean = "true", ANY, live; "Whether assignments of a \
-         share group are computed on a background thread. Ignored. klog computes them during a \
-         heartbeat."
+         share group are computed on a background thread. Ignored. klog computes assignments \
+         during a heartbeat."
     Group "share.auto.offset.reset" Text = "latest", ANY, live; "Where a share group starts in a \
          new partition: earliest, latest, or an ISO 8601 duration as in by_duration:PT1H."
     Group "share.delivery.count.limit" Int = "5", Rule::Between(2, 25), live < "group.share.delivery.count.limit"; "Number of delivery attempts after which a share group archives a record."

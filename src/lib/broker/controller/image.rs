@@ -16,7 +16,7 @@ use super::access::Access;
 use super::annotations::{Annotation, Annotations};
 use super::command::Resource;
 use super::record::Record;
-use super::topic_index::{TopicIndex, folded};
+use super::topic_index::{PartitionSummary, TopicIndex, folded};
 
 /// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,6 +135,11 @@ impl Partition {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
+    fn summary(&self) -> PartitionSummary<'_> {
+        let is_unsettled = self.leader.is_none() || !self.elr.is_empty() || self.is_reassigning();
+        PartitionSummary { replicas: &self.replicas, is_unsettled }
+    }
+
     /// Returns the number of replicas before or after the reassignment in progress, whichever is
     /// lower. The default of `min.insync.replicas` follows it, so no write waits for a new replica.
     pub(crate) fn replication_factor(&self) -> usize {
@@ -177,7 +182,7 @@ impl Topic {
     }
 
     /// Returns the partitions with their indexes.
-    pub(super) fn indexed_partitions(&self) -> impl Iterator<Item = (PartitionIndex, &Partition)> {
+    fn indexed_partitions(&self) -> impl Iterator<Item = (PartitionIndex, &Partition)> {
         (0..).filter_map(PartitionIndex::new).zip(self.partitions.iter().map(Arc::as_ref))
     }
 
@@ -420,7 +425,10 @@ impl ClusterImage {
             Record::RemoveTopic { id } => {
                 let name = self.names.remove(id).expect("only a topic that is there is removed");
                 let topic = self.topics.remove(&name).expect("both maps hold the same topics");
-                self.index.remove_topic(&topic);
+                for (index, partition) in topic.indexed_partitions() {
+                    self.index.replace_partition(&name, index, Some(partition.summary()), None);
+                }
+                self.index.remove_topic(&name);
                 self.annotations.apply(Annotation::DeletedTopic(*id, name));
             }
             Record::TopicSetting { topic, name, value } => {
@@ -451,7 +459,8 @@ impl ClusterImage {
             None => topic.partitions.push(Arc::new(partition.clone())),
         }
         let name = topic.name.clone();
-        self.index.replace_partition(&name, index, old.as_deref(), Some(partition));
+        let old = old.as_deref().map(Partition::summary);
+        self.index.replace_partition(&name, index, old, Some(partition.summary()));
     }
 
     /// Returns the image that `records` produce.

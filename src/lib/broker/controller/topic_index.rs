@@ -8,18 +8,23 @@ use imbl::{OrdMap, OrdSet};
 use crate::types::persistent::update_or_remove;
 use crate::types::{BrokerId, PartitionIndex, TopicName};
 
-use super::image::{Partition, Topic};
-
 /// The part of a `ClusterImage` that is derived from its topics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TopicIndex {
     pub partitions_count: usize,
     /// How many partitions have each replica list. The number of brokers limits its size.
     pub replica_lists: OrdMap<Vec<BrokerId>, usize>,
-    /// The partitions that are offline, have eligible leader replicas or are being reassigned.
     pub unsettled: OrdSet<(TopicName, PartitionIndex)>,
     /// The names that differ from their [`folded`] form, by that form.
     by_folded_name: OrdMap<String, BTreeSet<TopicName>>,
+}
+
+/// What the index needs to know about a partition.
+#[derive(Clone, Copy)]
+pub(super) struct PartitionSummary<'a> {
+    pub replicas: &'a [BrokerId],
+    /// Whether it is offline, has eligible leader replicas or is being reassigned.
+    pub is_unsettled: bool,
 }
 
 impl TopicIndex {
@@ -31,14 +36,11 @@ impl TopicIndex {
         }
     }
 
-    /// Removes a topic with its partitions.
-    pub(super) fn remove_topic(&mut self, topic: &Topic) {
-        for (index, partition) in topic.indexed_partitions() {
-            self.replace_partition(&topic.name, index, Some(partition), None);
-        }
-        let key = folded(topic.name.as_str());
-        if key != topic.name.as_str() {
-            update_or_remove(&mut self.by_folded_name, &key, |names| _ = names.remove(&topic.name));
+    /// Removes a topic whose partitions have been removed.
+    pub(super) fn remove_topic(&mut self, name: &TopicName) {
+        let key = folded(name.as_str());
+        if key != name.as_str() {
+            update_or_remove(&mut self.by_folded_name, &key, |names| _ = names.remove(name));
         }
     }
 
@@ -47,21 +49,25 @@ impl TopicIndex {
         &mut self,
         topic: &TopicName,
         index: PartitionIndex,
-        old: Option<&Partition>,
-        new: Option<&Partition>,
+        old: Option<PartitionSummary<'_>>,
+        new: Option<PartitionSummary<'_>>,
     ) {
-        if old.map(|old| &old.replicas) != new.map(|new| &new.replicas) {
+        if old.map(|old| old.replicas) != new.map(|new| new.replicas) {
             if let Some(old) = old {
                 self.partitions_count -= 1;
-                update_or_remove(&mut self.replica_lists, &old.replicas, |count| *count -= 1);
+                update_or_remove(&mut self.replica_lists, &old.replicas.to_vec(), |count| {
+                    *count -= 1
+                });
             }
             if let Some(new) = new {
                 self.partitions_count += 1;
-                update_or_remove(&mut self.replica_lists, &new.replicas, |count| *count += 1);
+                update_or_remove(&mut self.replica_lists, &new.replicas.to_vec(), |count| {
+                    *count += 1
+                });
             }
         }
 
-        match (old.is_some_and(is_unsettled), new.is_some_and(is_unsettled)) {
+        match (old.is_some_and(|old| old.is_unsettled), new.is_some_and(|new| new.is_unsettled)) {
             (false, true) => _ = self.unsettled.insert((topic.clone(), index)),
             (true, false) => _ = self.unsettled.remove(&(topic.clone(), index)),
             (false, false) | (true, true) => (),
@@ -75,10 +81,6 @@ impl TopicIndex {
     ) -> impl Iterator<Item = &'a TopicName> + use<'a> {
         self.by_folded_name.get(key).into_iter().flatten()
     }
-}
-
-fn is_unsettled(partition: &Partition) -> bool {
-    partition.leader.is_none() || !partition.elr.is_empty() || partition.is_reassigning()
 }
 
 /// Returns a topic name in lower case and with `_` for `.`. Only names with the same result can

@@ -79,6 +79,7 @@ fn default_value(key: &Key) -> String {
     let default = match key.default {
         None => "unset".to_owned(),
         Some("") => "empty".to_owned(),
+        Some(value) if value.parse() == Ok(i64::MAX) => "no limit".to_owned(),
         Some(value) => code(value),
     };
     let overrides = BrokerConfig::fixed(&Settings::new());
