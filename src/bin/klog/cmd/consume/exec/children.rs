@@ -74,6 +74,11 @@ impl Children {
         let environment = invocation::inherited_variables();
         let children = Arc::new(Children { environment, state: Mutex::default() });
 
+        let mut orphan_reaper = None;
+        if std::process::id() == 1 {
+            let own = Arc::clone(&children);
+            orphan_reaper = Some(thread::Builder::new().spawn(move || own.reap_orphans())?);
+        }
         let own = Arc::clone(&children);
         thread::Builder::new().spawn(move || {
             signals::block_in_this_thread();
@@ -82,12 +87,11 @@ impl Children {
                     Ok(Signal::SIGTSTP) => own.suspend(),
                     Ok(_) | Err(_) => own.state().reap(),
                 }
+                if let Some(reaper) = &orphan_reaper {
+                    reaper.thread().unpark();
+                }
             }
         })?;
-        if std::process::id() == 1 {
-            let own = Arc::clone(&children);
-            thread::Builder::new().spawn(move || own.reap_orphans())?;
-        }
         Ok(children)
     }
 
@@ -197,18 +201,22 @@ impl Children {
         state.suspension = Some(Suspension { since, continued: Instant::now() });
     }
 
-    /// Reaps the processes that PID 1 inherits when their parents exit.
+    /// Reaps the processes that PID 1 inherits when their parents exit. Each SIGCHLD unparks the
+    /// thread.
     fn reap_orphans(&self) {
         signals::block_in_this_thread();
         loop {
             let Ok(pid) = sys::wait_for_exited_child().map(Pid::from_raw) else {
                 // There is no child yet.
-                thread::sleep(OWNER_WAIT);
+                thread::park();
                 continue;
             };
             // A password command runs in klog's own group, and the client needs its status.
-            if getpgid(Some(pid)) == Ok(getpgrp()) {
-                thread::sleep(OWNER_WAIT);
+            let deadline = Instant::now() + OWNER_WAIT;
+            while getpgid(Some(pid)) == Ok(getpgrp())
+                && let Some(left) = deadline.checked_duration_since(Instant::now())
+            {
+                thread::park_timeout(left);
             }
             let mut state = self.state();
             if state.unreaped.contains_key(&pid) {
