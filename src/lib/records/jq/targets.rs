@@ -447,6 +447,10 @@ fn texts<'t>(term: &'t Term<'t>, scope: &Scope<'t>) -> Vec<&'t str> {
     for item in items(term) {
         match item {
             Term::Var(name) => found.extend(variable(scope, name).map_or(&[][..], |(_, all)| all)),
+            // The parser has turned `(X) as` into `(X | .) as`.
+            Term::BinOp(inner, BinaryOp::Pipe(None), next) if matches!(**next, Term::Id) => {
+                found.extend(texts(inner, scope));
+            }
             Term::Path(base, path) => {
                 if let (Term::Arr(Some(list)), [(Part::Range(None, None), _)]) =
                     (&**base, &path.0[..])
