@@ -92,6 +92,8 @@ fn a_request_without_a_response_puts_only_its_own_topics_in_doubt() {
     let words = format!("{APPLY} -X default.api.timeout.ms=2000");
     let output = run_words(&proxy.node, &words, file);
     assert_eq!((output.code, output.stdout.as_str()), (1, "a\tcreate\t-\t-\tdone\n"));
+    assert!(output.stderr.contains("topic 'b': no result"), "{output:?}");
+    assert!(output.stderr.contains("topic 'c': not sent"), "{output:?}");
     assert_eq!(output.stderr.matches("may still have been applied").count(), 1, "{output:?}");
 }
 

@@ -65,6 +65,10 @@ impl Change for Creation {
     type Request = CreateAclsRequest;
     type Output = ();
 
+    fn subject(&self) -> String {
+        "ACL".to_owned()
+    }
+
     fn request(batch: &[&Self], _: i32, _: bool) -> CreateAclsRequest {
         let creation = |Creation(acl): &Creation| RequestCreation {
             resource_type: acl.kind.number(),
@@ -91,6 +95,10 @@ impl Change for Creation {
 impl Change for Deletion {
     type Request = DeleteAclsRequest;
     type Output = ();
+
+    fn subject(&self) -> String {
+        "ACL".to_owned()
+    }
 
     fn request(batch: &[&Self], _: i32, _: bool) -> DeleteAclsRequest {
         let filter = |Deletion(acl): &Deletion| RequestFilter {

@@ -31,6 +31,9 @@ pub(super) trait Change: Sync + Sized {
         1
     }
 
+    /// Names the item in an error.
+    fn subject(&self) -> String;
+
     fn request(batch: &[&Self], timeout_ms: i32, validate_only: bool) -> Self::Request;
 
     /// Returns the code that decides whether the whole request is retried.
@@ -108,10 +111,12 @@ impl Admin {
                         return Err(error);
                     }
                     for index in indexes {
-                        results[index] = Some(Err(error.duplicate()));
+                        let error = failure_of(changes[index].subject(), &error, "no result");
+                        results[index] = Some(Err(error.in_doubt_if(is_unsure)));
                     }
                     for index in batches.pending.drain(..) {
-                        results[index] = Some(Err(error.reason().duplicate()));
+                        let error = failure_of(changes[index].subject(), &error, "not sent");
+                        results[index] = Some(Err(error));
                     }
                     break;
                 }
@@ -141,15 +146,15 @@ impl Admin {
             }
         }
 
-        let not_sent = || {
+        let mut outcomes = Vec::with_capacity(changes.len());
+        for ((change, result), in_doubt) in changes.iter().zip(results).zip(in_doubt) {
+            // Only a stall leaves items without a result.
             let code = ErrorCode::ThrottlingQuotaExceeded;
-            let message = "not sent, because the quota admitted no earlier change".to_owned();
-            Err(ClientError::broker(C::Request::KEY.name(), code, Some(message)))
-        };
-        let outcomes = results.into_iter().zip(in_doubt);
-        Ok(outcomes
-            .map(|(result, in_doubt)| Outcome { result: result.unwrap_or_else(not_sent), in_doubt })
-            .collect())
+            let result =
+                result.unwrap_or_else(|| Err(ClientError::broker(change.subject(), code, None)));
+            outcomes.push(Outcome { result, in_doubt });
+        }
+        Ok(outcomes)
     }
 }
 
@@ -223,6 +228,12 @@ impl Verdict {
             Some(_) => Verdict::Rejected,
         }
     }
+}
+
+/// Attributes the error of a whole request to one item.
+fn failure_of(subject: String, error: &ClientError, effect: &str) -> ClientError {
+    let code = error.code().unwrap_or(ErrorCode::NetworkException);
+    ClientError::broker(subject, code, Some(format!("{effect}: {}", error.reason())))
 }
 
 fn count(verdicts: &[(usize, Verdict)], wanted: Verdict) -> usize {

@@ -299,6 +299,10 @@ impl Change for ResourceChanges {
         1 + self.1.len()
     }
 
+    fn subject(&self) -> String {
+        self.0.subject()
+    }
+
     fn request(batch: &[&Self], _: i32, validate_only: bool) -> IncrementalAlterConfigsRequest {
         let to_wire = |(resource, changes): &ResourceChanges| AlterResource {
             resource_type: resource.kind.to_wire(),

@@ -123,6 +123,10 @@ impl Change for (TopicPartition, Option<Vec<BrokerId>>) {
     type Request = AlterPartitionReassignmentsRequest;
     type Output = ();
 
+    fn subject(&self) -> String {
+        self.0.to_string()
+    }
+
     fn request(batch: &[&Self], timeout_ms: i32, _: bool) -> AlterPartitionReassignmentsRequest {
         let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|id| id.get()).collect();
         let partition = |(partition_index, brokers): (i32, Option<Vec<BrokerId>>)| MovePartition {

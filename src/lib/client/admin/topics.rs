@@ -216,6 +216,10 @@ impl Change for NewTopic {
         1 + count.max(self.assignment.len()) + self.configs.len()
     }
 
+    fn subject(&self) -> String {
+        subject(&self.name)
+    }
+
     fn request(batch: &[&Self], timeout_ms: i32, validate_only: bool) -> CreateTopicsRequest {
         let topics = batch.iter().copied().map(topic_to_wire).collect();
         CreateTopicsRequest { topics, timeout_ms, validate_only }
@@ -243,6 +247,10 @@ impl Change for Deletion {
 
     fn weight(&self) -> usize {
         1 + self.partitions_count
+    }
+
+    fn subject(&self) -> String {
+        subject(self.name.as_str())
     }
 
     fn request(batch: &[&Self], timeout_ms: i32, _: bool) -> DeleteTopicsRequest {
@@ -281,6 +289,10 @@ impl Change for NewPartitions {
 
     fn weight(&self) -> usize {
         usize::try_from(self.count).unwrap_or_default()
+    }
+
+    fn subject(&self) -> String {
+        subject(self.topic.as_str())
     }
 
     fn request(batch: &[&Self], timeout_ms: i32, validate_only: bool) -> CreatePartitionsRequest {
