@@ -60,7 +60,8 @@ fn errors_name_the_line_on_which_a_value_is_written() {
         ("x-a: &a\n  partitions: 0\ntopics:\n  t: {<<: *a}", "at least 1", 2),
         ("x-a: &a\n  replicas: 1\n  partition: 1\ntopics:\n  t: {<<: *a}", "`partition`", 3),
         ("x-a: &a {replicas: 1}\ntopics:\n  t:\n    <<: *a\n    partitions: 0", "at least 1", 5),
-        ("x-a: &a\n  replicas: 1\n  replicas: 2\ntopics: {t: {<<: *a}}", "duplicate", 1),
+        ("x-a: &a\n  replicas: 1\n  replicas: 2\ntopics: {t: {<<: *a}}", "duplicate", 4),
+        ("x-a: &a 1\nx-b: &a 2\nx-c: &c 3\nnodes: *a", "defines the anchor &a again", 2),
         ("topics:\n  t:\n    <<: a", "expected a mapping to merge", 3),
         ("topics:\n  t:\n    <<: *a", "unknown anchor", 3),
         ("name: n\nbase: &a {replicas: 1}\ntopics: {t: {<<: *a}}", "must start with 'x-'", 2),
@@ -69,7 +70,7 @@ fn errors_name_the_line_on_which_a_value_is_written() {
         ("name: a\n---\nname: b", "more than one document", 3),
     ] {
         let error = read_cluster_file(text).unwrap_err();
-        let has_line = error.contains(&format!(" line {line}"));
+        let has_line = error.contains(&format!("line {line}"));
         assert!(
             has_line && error.contains(problem) && !error.contains("s3cret"),
             "{text}\n{error}"

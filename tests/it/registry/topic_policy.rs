@@ -59,7 +59,7 @@ fn registry_never_gives_up_compaction() {
 #[test]
 fn copy_stores_its_progress_without_a_segment_size() {
     let proxy = forbidding(&["segment.bytes"], ErrorCode::PolicyViolation);
-    ok_words(&proxy.node, "topic create from to", "");
+    ok_words(&proxy.node, "topic create from", "");
     ok_words(&proxy.node, "produce from", "a\n");
     let copy = format!("topic copy from to --txn once -b {}", proxy.address);
     Sandbox::new().run(&copy).assert_success();

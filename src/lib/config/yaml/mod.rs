@@ -5,6 +5,7 @@
 //! spelling of numbers. So `tree` parses the text into [`Node`]s, and `deserializer` reads types
 //! from those.
 
+mod anchors;
 mod deserializer;
 mod message;
 mod nesting;

@@ -12,7 +12,7 @@ use serde::de::{
 };
 
 use super::message::{TOO_MANY_ALIASES, problem};
-use super::nesting;
+use super::{anchors, nesting};
 
 const MERGE_KEY: &str = "<<";
 /// What a node costs besides its text.
@@ -97,6 +97,7 @@ fn build(text: &str, failure: Option<(usize, &str)>) -> Result<Vec<Node>, String
         return Ok(Vec::new());
     }
     nesting::check(text)?;
+    anchors::check(text)?;
     let explain = |error: serde_yaml::Error| problem(text, &error);
 
     let remaining_bytes = EXPANDED_BYTES_BASE + text.len().saturating_mul(EXPANSION_FACTOR);

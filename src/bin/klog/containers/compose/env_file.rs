@@ -1,6 +1,6 @@
 //! Reads the variables of `.env` and `env_file` files. Errors never quote a value.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use klog::internal::config::Settings;
 
@@ -82,6 +82,41 @@ impl<'a> EnvFiles<'a> {
         self.locations.insert(name.to_owned(), location.to_owned());
         Ok(())
     }
+}
+
+/// Returns the variables of the process, and as defaults those of the files in `COMPOSE_ENV_FILES`
+/// or else of `directory/.env`.
+pub fn project_variables(directory: &Path) -> Result<Variables, Failure> {
+    let process = Variables::of_process();
+    // These paths are relative to the working directory, not to the project.
+    let listed = process.get("COMPOSE_ENV_FILES").unwrap_or_default().split(',');
+    let paths: Vec<_> = listed.filter(|path| !path.is_empty()).map(PathBuf::from).collect();
+    if !paths.is_empty() {
+        return with_files(&process, &paths);
+    }
+    let disable = process.get("COMPOSE_DISABLE_ENV_FILE").map(str::to_ascii_lowercase);
+    match disable.as_deref() {
+        Some("1" | "t" | "true") => Ok(process),
+        Some("0" | "f" | "false") | None => with_dot_env(&process, directory),
+        Some(_) => Err(Failure::usage("COMPOSE_DISABLE_ENV_FILE must be true or false")),
+    }
+}
+
+/// Adds the variables of `directory/.env` that are not set yet.
+pub fn with_dot_env(variables: &Variables, directory: &Path) -> Result<Variables, Failure> {
+    let path = directory.join(".env");
+    // Python projects often have a directory of this name.
+    if path.is_file() { with_files(variables, &[path]) } else { Ok(variables.clone()) }
+}
+
+/// Adds the variables of these files that are not set yet.
+pub fn with_files(variables: &Variables, paths: &[PathBuf]) -> Result<Variables, Failure> {
+    let no_environment = Settings::new();
+    let mut files = EnvFiles::new(variables, &no_environment);
+    for path in paths {
+        files.read(path, Format::Dotenv)?;
+    }
+    Ok(variables.with_defaults(files.values))
 }
 
 fn take_raw<'t>(rest: &mut &'t str) -> Result<Assignment<'t>, &'static str> {

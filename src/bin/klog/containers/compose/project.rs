@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use klog::internal::config::text;
 
+use super::env_file;
 use super::location::error_at;
 use super::service::Service;
 use super::variables::{Variables, read_start};
@@ -61,7 +62,7 @@ impl Project {
         let paths: Vec<&Path> =
             std::iter::once(first).chain(overrides.iter().map(PathBuf::as_path)).collect();
         let name = project_name(&paths, base, &directory)?;
-        let mut variables = Variables::of_project(base)?;
+        let mut variables = env_file::project_variables(base)?;
         variables.set(NAME_VARIABLE, &name);
         let variables = Rc::new(variables);
         let mut project =
@@ -98,11 +99,12 @@ impl Project {
                     .or(paths.first().and_then(|first| first.parent()))
                     .unwrap_or(directory);
 
-                let inherited = Variables::clone(variables);
                 let variables = Rc::new(
                     match include.get("env_file").filter(|files| !files.items().is_empty()) {
-                        Some(files) => inherited.with_defaults(&paths_in(files, directory)?)?,
-                        None => inherited.with_defaults_from(own)?,
+                        Some(files) => {
+                            env_file::with_files(variables, &paths_in(files, directory)?)?
+                        }
+                        None => env_file::with_dot_env(variables, own)?,
                     },
                 );
                 for path in &paths {
@@ -164,7 +166,7 @@ impl Project {
 
 /// Reads the files for the name alone, because any other value may refer to it.
 fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String, Failure> {
-    let variables = Rc::new(Variables::of_project(base)?);
+    let variables = Rc::new(env_file::project_variables(base)?);
     let mut in_files = String::new();
     for path in paths {
         for document in yaml::read(path, base, &variables)? {

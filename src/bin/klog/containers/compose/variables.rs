@@ -3,12 +3,11 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 
 use klog::internal::config::{Settings, text};
 
-use super::env_file::{EnvFiles, Format};
 use crate::error::Failure;
 
 /// The size limit of each file.
@@ -30,48 +29,17 @@ pub struct Variables {
 }
 
 impl Variables {
-    /// Returns the variables of the process, and as defaults those of the files in
-    /// `COMPOSE_ENV_FILES` or else of `directory/.env`.
-    pub fn of_project(directory: &Path) -> Result<Variables, Failure> {
+    pub fn of_process() -> Variables {
         let values = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        let process = Variables { values: values.collect(), ..Variables::default() };
-
-        // These paths are relative to the working directory, not to the project.
-        let listed = process.get("COMPOSE_ENV_FILES").unwrap_or_default().split(',');
-        let paths: Vec<_> = listed.filter(|path| !path.is_empty()).map(PathBuf::from).collect();
-        if !paths.is_empty() {
-            return process.with_defaults(&paths);
-        }
-        let disable = process.get("COMPOSE_DISABLE_ENV_FILE").map(str::to_ascii_lowercase);
-        match disable.as_deref() {
-            Some("1" | "t" | "true") => Ok(process),
-            Some("0" | "f" | "false") | None => process.with_defaults_from(directory),
-            Some(_) => Err(Failure::usage("COMPOSE_DISABLE_ENV_FILE must be true or false")),
-        }
+        Variables { values: values.collect(), ..Variables::default() }
     }
 
-    /// Adds the variables of `directory/.env` that are not set yet.
-    pub fn with_defaults_from(self, directory: &Path) -> Result<Variables, Failure> {
-        let path = directory.join(".env");
-        // Python projects often have a directory of this name.
-        if path.is_file() { self.with_defaults(&[path]) } else { Ok(self) }
-    }
-
-    /// Adds the variables of these files that are not set yet. A later file overrides earlier ones,
-    /// and may refer to them.
-    pub fn with_defaults(mut self, paths: &[PathBuf]) -> Result<Variables, Failure> {
-        let no_environment = Settings::new();
-        let mut files = EnvFiles::new(&self, &no_environment);
-        for path in paths {
-            files.read(path, Format::Dotenv)?;
-        }
-        let defaults = files.values;
-        for (name, value) in defaults {
-            self.values.entry(name).or_insert(value);
-        }
-        Ok(self)
+    /// Adds those of `defaults` that are not set yet.
+    pub fn with_defaults(&self, mut defaults: Settings) -> Variables {
+        defaults.extend(self.values.clone());
+        Variables { values: defaults, spent_bytes: Rc::clone(&self.spent_bytes) }
     }
 
     pub fn set(&mut self, name: &str, value: &str) {

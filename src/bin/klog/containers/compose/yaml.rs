@@ -176,7 +176,10 @@ fn legacy_integer(text: &str) -> Option<i64> {
         return None;
     }
     let digits = text.replace('_', "");
-    let is_octal = digits.trim_start_matches(['+', '-']).starts_with('0');
-    let octal = i64::from_str_radix(&digits, 8).ok().filter(|_| is_octal);
-    octal.or_else(|| digits.parse().ok())
+    if digits.trim_start_matches(['+', '-']).starts_with('0')
+        && let Ok(octal) = i64::from_str_radix(&digits, 8)
+    {
+        return Some(octal);
+    }
+    digits.parse().ok()
 }
