@@ -137,8 +137,7 @@ pub enum Readiness {
     /// The nodes are running, but none both reaches a majority of the voters and is reachable by
     /// clients. No test record was sent.
     NotAwaited,
-    /// The nodes accept clients, but the disk of one is full. No test record was sent, and no topic
-    /// was created.
+    /// The nodes accept clients, but the disk of one is full. No topic was created.
     DiskFull,
 }
 

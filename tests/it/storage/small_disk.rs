@@ -82,7 +82,7 @@ const KEEP_RECORDS: [&str; 4] =
 #[cfg_attr(feature = "portable", ignore = "needs Linux's own calls")]
 fn node_starts_on_a_full_disk_after_a_power_loss_a_kill_and_a_stop() {
     const PARTITIONS_COUNT: i32 = 20;
-    let Some(disk) = SmallDisk::mount(256) else { return };
+    let Some(disk) = SmallDisk::mount(384) else { return };
     let data = disk.data_dir();
     let mut node = Node::open(&data, &KEEP_RECORDS);
     ok(&node, &["topic", "create", "large"], b"");
@@ -91,7 +91,7 @@ fn node_starts_on_a_full_disk_after_a_power_loss_a_kill_and_a_stop() {
     for _ in 0..10 {
         assert_eq!(produce(&mut raw, "large", 0, 900_000), ErrorCode::None);
     }
-    // More than the node's reserve, and all of it in the journal.
+    // More than the node's reserve, but less than the 3 MiB after which the journal is flushed.
     for i in 0..300 {
         assert_eq!(produce(&mut raw, "t", i % PARTITIONS_COUNT, 10_000), ErrorCode::None);
     }
@@ -139,13 +139,18 @@ fn local_cluster_starts_on_a_full_disk() {
     sandbox.produce("large -X compression.type=none", &format!("{:0900}\n", 0).repeat(5000));
     sandbox.produce("t", &lines(1..=100));
 
-    // The kill comes before a checkpoint of the high watermarks.
-    for stop in ["kill 1 2 3", "down"] {
+    // The first kill comes before a checkpoint of the high watermarks.
+    for (stop, has_lost_power) in [("kill 1 2 3", false), ("kill 1 2 3", true), ("down", false)] {
         disk.fill();
         sandbox.cluster(stop).assert_success();
+        for node in (1..=3).filter(|_| has_lost_power) {
+            fs::remove_file(sandbox.clusters().join(format!("dev/node-{node}/klog-boot"))).unwrap();
+        }
         disk.fill();
         let up = sandbox.cluster("up -d").assert_success();
-        assert!(up.stderr.contains("the disk is full"), "{up:?}");
+        // After a crash, the nodes have freed their journals.
+        assert!(stop != "down" || up.stderr.contains("the disk is full"), "{up:?}");
+        disk.fill();
         until("the acknowledged records are visible", TEST_TIMEOUT, || {
             (sandbox.run("consume t -e").stdout == lines(1..=100)).then_some(())
         });

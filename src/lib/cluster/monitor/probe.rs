@@ -7,6 +7,7 @@
 //! ready once it has joined and accepts clients. If a disk is full, that suffices for all nodes,
 //! because they must run for a topic to be deleted.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -258,12 +259,19 @@ pub async fn wait_until_ready(
     retry_until(None, deadline, || check_registered(first, nodes, secret)).await?;
     let leaders = retry_until(None, deadline, || create_probe_topic(first, nodes, secret)).await?;
     let Some(leaders) = leaders else { return Ok(Readiness::DiskFull) };
+    // Producers that were waiting can fill the space that the nodes have freed at their start.
+    let is_full = &AtomicBool::new(false);
     retry_on_each(&leaders, deadline, |node, partition| async move {
-        produce(&node, secret, partition).await
+        let produced = produce(&node, secret, partition).await;
+        if produced.is_err() && uncordoned(nodes, secret).await.is_none() {
+            is_full.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
+        produced
     })
     .await?;
     retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await?;
-    Ok(Readiness::TakesRecords)
+    Ok(if is_full.load(Ordering::Relaxed) { Readiness::DiskFull } else { Readiness::TakesRecords })
 }
 
 /// Creates the missing topics through a running node. Each has `time_limit` for retries, and a

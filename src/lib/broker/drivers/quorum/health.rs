@@ -1,12 +1,13 @@
 //! Health checks that decide what a heartbeat asks for: is the disk working, and is metadata being
 //! applied?
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::broker::controller::ClusterImage;
+use crate::broker::controller::{ClusterImage, Partition};
 use crate::broker::state::metadata::Metadata;
 use crate::broker::storage::disk::{Disk, DiskState};
 use crate::broker::storage::flushes::Flushes;
@@ -19,8 +20,9 @@ use crate::types::{BrokerId, TopicPartition};
 use super::QuorumHandle;
 use super::controller_request::Intent;
 
-/// How long a node that starts on a full disk waits for its partitions' replicas before it leaves.
-const REJOIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long after its start a node with a full disk stays, at least and at most, so that the ISRs
+/// of its partitions can form.
+const REJOIN_TIME: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(5);
 
 /// Tracks the health of the disk and of the metadata applier between heartbeats.
 pub struct HealthCheck {
@@ -35,8 +37,8 @@ pub struct HealthCheck {
     /// Tracks the applied index and the applier's step while this node is behind the controller.
     applier: StallTimer<(u64, Option<u64>)>,
     was_stalled: bool,
-    /// Until when the node may still be starting. `None` once its partitions had all their replicas.
-    rejoins_until: Option<Instant>,
+    /// When the node started. `None` once it has rejoined; see [`HealthCheck::is_rejoining`].
+    started_at: Option<Instant>,
 }
 
 impl HealthCheck {
@@ -58,7 +60,7 @@ impl HealthCheck {
             sync: StallTimer::new(gap_max),
             applier: StallTimer::new(gap_max),
             was_stalled: false,
-            rejoins_until: Some(Instant::now() + REJOIN_TIMEOUT),
+            started_at: Some(Instant::now()),
         }
     }
 
@@ -76,17 +78,19 @@ impl HealthCheck {
             self.sync.observe(self.flushes.oldest(), Instant::now()) >= self.stall_timeout();
         let is_faltering = hangs || self.has_io_errors(&image);
         let disk_state = self.disk.check(self.partitions.dir(), is_faltering);
-        let is_rejoining = self.is_rejoining(&image, disk_state);
         let is_unhealthy = match disk_state {
             DiskState::Good => false,
-            DiskState::Full if is_rejoining => false,
+            DiskState::Full => {
+                let is_rejoining = self.is_rejoining(&image);
+                !is_rejoining && !is_awaited(&image, self.metadata.node_id())
+            }
             // Heartbeats are synchronized after a controller change. Without randomness, two
             // nodes could leave and return together forever.
             DiskState::Faltering => {
                 may_step_aside(&image, self.metadata.node_id())
                     && (is_shutting_down || host::random::fraction() < 0.5)
             }
-            DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
+            DiskState::Unwritable | DiskState::Failing => true,
         };
 
         let others = || {
@@ -103,19 +107,20 @@ impl HealthCheck {
         }
     }
 
-    /// Returns whether the node has just started on a full disk, and its ISRs are still forming.
+    /// Returns whether the node has just started, and the ISRs of its partitions are still forming.
     ///
     /// After a crash, a high watermark reaches the last acknowledged records only once enough
     /// replicas are in sync. If all disks are full and all nodes left at once, it never would.
-    fn is_rejoining(&mut self, image: &ClusterImage, disk_state: DiskState) -> bool {
-        let Some(until) = self.rejoins_until else { return false };
+    fn is_rejoining(&mut self, image: &ClusterImage) -> bool {
+        let Some(age) = self.started_at.map(|at| at.elapsed()) else { return false };
         let me = self.metadata.node_id();
+        let lacks_replica =
+            |it: &Partition| it.replicas.contains(&me) && it.isr.len() < it.replicas.len();
         let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-        let is_rejoining = disk_state == DiskState::Full
-            && Instant::now() < until
-            && partitions.any(|it| it.replicas.contains(&me) && it.isr.len() < it.replicas.len());
+        let is_rejoining = age < REJOIN_TIME.start
+            || (age < REJOIN_TIME.end && partitions.any(|partition| lacks_replica(partition)));
         if !is_rejoining {
-            self.rejoins_until = None;
+            self.started_at = None;
         }
         is_rejoining
     }
@@ -154,6 +159,16 @@ impl HealthCheck {
     fn stall_timeout(&self) -> Duration {
         Duration::from_millis(self.metadata.config().replica_lag_ms_max).max(DISK_STALL_MIN)
     }
+}
+
+/// Returns whether an offline partition waits for this broker, which must be active to be elected.
+/// On a full disk, it can then at least serve reads.
+fn is_awaited(image: &ClusterImage, me: BrokerId) -> bool {
+    let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
+    partitions.any(|it| {
+        it.leader.is_none()
+            && (it.isr.contains(&me) || it.elr.contains(&me) || it.last_known_leader() == Some(me))
+    })
 }
 
 /// Returns whether all brokers that share a partition with this one are active.
