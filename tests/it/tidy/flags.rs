@@ -39,6 +39,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/copy/redrive/", &["topic redrive"]),
     ("tools/copy/", &["topic copy", "mirror"]),
     ("tools/log_end.rs", &["topic copy"]),
+    ("tools/follow/", &["produce"]),
     ("tools/read/count/", &["topic count"]),
     ("tools/read/diff/", &["topic diff"]),
     ("tools/read/", &["consume", "topic copy"]),

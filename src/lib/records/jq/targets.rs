@@ -344,10 +344,7 @@ impl<'t> Analysis<'t> {
         };
         let mut place = at.to_vec();
         for key in items(keys) {
-            place = match key {
-                Term::TryCatch(key, None) => self.index(&place, key, Opt::Optional, role, scope),
-                key => self.index(&place, key, Opt::Essential, role, scope),
-            };
+            place = self.index(&place, key, Opt::Essential, role, scope);
         }
         place
     }
@@ -393,10 +390,7 @@ impl<'t> Analysis<'t> {
     fn merge(&mut self, at: &[Step], operator: Math, operand: &'t Term<'t>, scope: &Scope<'t>) {
         let (Math::Add | Math::Mul, Term::Obj(members)) = (operator, operand) else { return };
         for (key, _) in members {
-            let place = match key {
-                Term::TryCatch(key, None) => self.index(at, key, Opt::Optional, Role::Read, scope),
-                key => self.index(at, key, Opt::Essential, Role::Assigned, scope),
-            };
+            let place = self.index(at, key, Opt::Essential, Role::Assigned, scope);
             self.replaced.push(place);
         }
     }

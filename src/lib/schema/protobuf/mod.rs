@@ -112,7 +112,7 @@ impl Format for ProtobufSchema {
             // Not `by_name`, which also has the JSON names that a decoded record never has.
             let field = message.and_then(|it| it.fields.iter().find(|field| field.name == *name));
             let Some(field) = field else { return false };
-            message = types.of(field).filter(|_| field.shape != Shape::Map);
+            message = if field.shape == Shape::Map { None } else { types.of(field) };
         }
         true
     }
