@@ -835,8 +835,10 @@ impl Sender {
 
         for mut batch in expired {
             // The batch's last error explains more than the timeout.
-            let last_error = batch.failure.take().filter(|_| self.client.check_cluster().is_ok());
-            let batch_error = last_error.unwrap_or_else(|| error.duplicate());
+            let batch_error = match batch.failure.take() {
+                Some(last) if !matches!(error, ClientError::ClusterChanged { .. }) => last,
+                Some(_) | None => error.duplicate(),
+            };
             self.on_failure(tp, &batch_error);
             batch.finish(tp, Err(batch_error), &self.accumulator, &mut *self.on_delivery);
         }

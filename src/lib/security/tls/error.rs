@@ -37,6 +37,11 @@ fn describe(error: &Error) -> String {
              klog does not support, such as a P-521, Ed448 or DSA key or ecdsa-with-SHA512"
                 .to_owned()
         }
+        Error::AlertReceived(AlertDescription::DecryptError) => {
+            "the peer sent the TLS alert 'decrypt error': it cannot verify this side's \
+             certificate, perhaps because it is signed with ecdsa-with-SHA512 or by a P-521 key"
+                .to_owned()
+        }
         Error::AlertReceived(alert) => format!("the peer sent the TLS alert '{}'", words(alert)),
         Error::InvalidMessage(why) => {
             format!("the peer does not use TLS, or its message is corrupt: {}", words(why))

@@ -8,6 +8,10 @@ use klog::internal::registry::RegistryProperty;
 
 use super::markdown::{check_generated, code, escape, heading, row};
 
+/// The limits that no user meets. An error names them.
+const UNSTATED_LIMITS: [&str; 3] =
+    [", 0 to 4294967295", ", 1 to 2147483647", " of up to 32767 bytes"];
+
 #[test]
 fn client_property_reference_is_up_to_date() {
     let client = PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
@@ -16,8 +20,18 @@ fn client_property_reference_is_up_to_date() {
     properties.sort();
 
     let mut table = heading("All properties", &["Property", "Values", "Default"]);
-    for (key, expects) in properties {
-        table.push_str(&row(&[code(&key), escape(expects), default_cell(&key, expects)]));
+    for (key, expects) in &properties {
+        // The page says that the registry has the client's TLS properties, with a prefix.
+        if is_tls(key) {
+            let twin = format!("schema.registry.{key}");
+            assert!(properties.iter().any(|(key, _)| *key == twin), "{twin} is missing");
+        }
+        if key.strip_prefix("schema.registry.").is_some_and(is_tls) {
+            continue;
+        }
+        let values = UNSTATED_LIMITS.iter().find_map(|limit| expects.strip_suffix(limit));
+        let values = escape(values.unwrap_or(expects));
+        table.push_str(&row(&[code(key), values, default_cell(key, expects)]));
     }
     check_generated("docs/reference/client-properties.md", &table);
 }
@@ -36,18 +50,21 @@ fn setting_a_documented_default_changes_nothing() {
     }
 }
 
+fn is_tls(key: &str) -> bool {
+    ["ssl.", "https.", "enable.ssl."].iter().any(|prefix| key.starts_with(prefix))
+}
+
 fn default_cell(key: &str, expects: &str) -> String {
     if key == "linger.ms" {
         return "5 to 100, rising with the number of active partitions".to_owned();
     }
-    // The registry's TLS properties are the client's, with a prefix.
-    match default_value(key.trim_start_matches("schema.registry.")) {
+    match default_value(key) {
         Some(value) => code(&value),
         None => {
             let needs_default =
                 ["milliseconds", "bytes", "true"].iter().any(|kind| expects.starts_with(kind));
             assert!(!needs_default, "add {key} to default_value");
-            "unset".to_owned()
+            String::new()
         }
     }
 }
