@@ -7,6 +7,7 @@ use std::process::Stdio;
 
 use klog::internal::protocol::error::ErrorCode;
 use klog::internal::protocol::records::{BatchBuilder, BatchOptions};
+use rustix::fs::FallocateFlags;
 use tempfile::TempDir;
 
 use crate::support::cli::{check, lines, ok};
@@ -58,7 +59,13 @@ impl SmallDisk {
     /// Takes all free space.
     fn fill(&self) {
         let filler = File::options().append(true).create(true).open(self.root.join("filler"));
-        let error = io::copy(&mut io::repeat(0), &mut filler.unwrap()).unwrap_err();
+        let mut filler = filler.unwrap();
+        // Allocating is much faster than writing, but fails unless all of it fits.
+        let space = rustix::fs::fstatvfs(&filler).unwrap();
+        let free_bytes = space.f_bavail * space.f_frsize;
+        let end = filler.metadata().unwrap().len();
+        let _ = rustix::fs::fallocate(&filler, FallocateFlags::empty(), end, free_bytes);
+        let error = io::copy(&mut io::repeat(0), &mut filler).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
     }
 }
@@ -172,13 +179,15 @@ fn write_gets_the_space_that_other_partitions_have_preallocated() {
     let node = Node::open(&disk.data_dir(), &KEEP_RECORDS);
     ok(&node, &["topic", "create", "t", "-p", &PARTITIONS_COUNT.to_string()], b"");
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    // These give each partition a window of at least 256 KiB.
-    for i in 0..10 * PARTITIONS_COUNT {
-        assert_eq!(produce(&mut raw, "t", i % PARTITIONS_COUNT, 10), ErrorCode::None);
-    }
+    let mut builder = BatchBuilder::new(BatchOptions::default());
+    builder.append(1_700_000_000_000, None, Some(b"x"), &[]).unwrap();
+    let to_all = Produce::to("t").acks(1).batch_for_each(0..PARTITIONS_COUNT, builder.finish());
+    let to_all = to_all.build();
     let mut accepted_bytes = 0;
     while produce(&mut raw, "t", 0, 900_000) == ErrorCode::None {
         accepted_bytes += 900_000;
+        // These appends give each partition a window of 256 KiB, and keep it from becoming idle.
+        raw.call(9, &to_all);
     }
     // The reserve, the journal and the small files take about 5 MiB.
     assert!(accepted_bytes > 121 << 20, "only {} MiB fit", accepted_bytes >> 20);
