@@ -53,7 +53,7 @@ fn steps_of_one_kind_share_a_request_and_fail_separately() {
             "b set segment.ms: INVALID_CONFIG",
             "c partitions: done",
             "c set segment.ms: done",
-            "d create: INVALID_REPLICATION_FACTOR",
+            "d create: too_few_brokers",
             "e create: done",
         ]
     );
