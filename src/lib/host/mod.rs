@@ -35,14 +35,12 @@ pub type HashMap<K, V> =
 #[cfg(not(test))]
 pub use std::collections::HashMap;
 
-/// A hash map whose clones share their unchanged nodes. In unit tests, its order is the same in
-/// every run.
+/// A hash map whose clones share their unchanged nodes. A fast hash makes up for its deeper lookups.
+pub type PersistentHashMap<K, V> =
+    imbl::GenericHashMap<K, V, FastHashState, imbl::shared_ptr::DefaultSharedPtr>;
+
+/// In unit tests, the hashes are the same in every run.
 #[cfg(test)]
-pub type PersistentHashMap<K, V> = imbl::GenericHashMap<
-    K,
-    V,
-    std::hash::BuildHasherDefault<std::hash::DefaultHasher>,
-    imbl::shared_ptr::DefaultSharedPtr,
->;
+type FastHashState = foldhash::fast::FixedState;
 #[cfg(not(test))]
-pub use imbl::HashMap as PersistentHashMap;
+type FastHashState = foldhash::fast::RandomState;

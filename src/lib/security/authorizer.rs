@@ -1,11 +1,13 @@
 //! Indexes a cluster's ACLs and decides whether a request is authorized, with the semantics of
 //! Kafka's `StandardAuthorizer`.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::LazyLock;
 
+use equivalent::{Comparable, Equivalent};
 use imbl::{OrdMap, OrdSet};
 
 use super::acl::{
@@ -78,6 +80,7 @@ impl Acls {
             PatternFilter::Any | PatternFilter::Exactly(_) => filter.name.as_deref(),
             PatternFilter::Match => None,
         };
+        let principal = filter.principal.as_deref().map(|name| Principal { prefix: "", name });
         let from = only.map_or(Bound::Unbounded, Bound::Included);
         kinds
             .filter(|(_, kind, _)| filter.kind.is_none_or(|requested| requested == *kind))
@@ -87,7 +90,7 @@ impl Acls {
                     .take_while(move |(name, _)| only.is_none_or(|only| only == name.as_str()))
                     .filter(move |(name, _)| filter.matches_name(pattern, name))
                     .flat_map(move |(name, rules)| {
-                        let rules = with_principal(rules, filter.principal.clone())
+                        let rules = with_principal(rules, principal)
                             .filter(|rule| filter.matches_entry(rule));
                         rules.map(move |rule| Acl {
                             kind,
@@ -127,28 +130,41 @@ fn entries_for_user<'a>(
 ) -> impl Iterator<Item = &'a AclEntry> {
     [user, ANY]
         .into_iter()
-        .flat_map(|user| with_principal(rules, Some([USER_PREFIX, user].concat())))
+        .flat_map(|name| with_principal(rules, Some(Principal { prefix: USER_PREFIX, name })))
 }
 
 /// Returns the entries with this principal, or all entries if it is `None`.
-fn with_principal(
-    rules: &OrdSet<AclEntry>,
-    principal: Option<String>,
-) -> impl Iterator<Item = &AclEntry> {
-    // The smallest possible entry with this principal.
-    let first = principal.map(|principal| AclEntry {
-        principal,
-        host: String::new(),
-        operation: AclOperation::All,
-        permission: Permission::Deny,
-    });
-    let from = rules.range::<_, AclEntry>((
-        first.as_ref().map_or(Bound::Unbounded, Bound::Included),
-        Bound::Unbounded,
-    ));
-    from.take_while(move |rule| {
-        first.as_ref().is_none_or(|first| rule.principal == first.principal)
+fn with_principal<'a>(
+    rules: &'a OrdSet<AclEntry>,
+    principal: Option<Principal<'_>>,
+) -> impl Iterator<Item = &'a AclEntry> {
+    let first = principal.map_or(Bound::Unbounded, Bound::Included);
+    rules.range((first, Bound::Unbounded)).take_while(move |rule| {
+        principal.is_none_or(|it| rule.principal.strip_prefix(it.prefix) == Some(it.name))
     })
+}
+
+/// A search key that sorts just before the entries of the principal `prefix` + `name`. The parts
+/// are not joined, because every produce and fetch would then allocate.
+#[derive(Clone, Copy)]
+struct Principal<'a> {
+    prefix: &'a str,
+    name: &'a str,
+}
+
+impl Comparable<AclEntry> for Principal<'_> {
+    fn compare(&self, rule: &AclEntry) -> Ordering {
+        match rule.principal.strip_prefix(self.prefix) {
+            Some(name) => self.name.cmp(name).then(Ordering::Less),
+            None => self.prefix.cmp(rule.principal.as_str()),
+        }
+    }
+}
+
+impl Equivalent<AclEntry> for Principal<'_> {
+    fn equivalent(&self, _: &AclEntry) -> bool {
+        false
+    }
 }
 
 /// Returns the values whose key is a prefix of `name`, longest first.
@@ -159,16 +175,20 @@ fn prefix_matches<'a, T>(
     by_name: &'a OrdMap<String, T>,
     name: &'a str,
 ) -> impl Iterator<Item = &'a T> {
-    let mut until = Bound::Included(name);
+    let up_to = |last: &str| by_name.range::<_, str>((Bound::Unbounded, Bound::Included(last)));
+    let mut candidates = up_to(name);
     std::iter::from_fn(move || {
         loop {
-            let (prefix, found) = by_name.range::<_, str>((Bound::Unbounded, until)).next_back()?;
+            let (prefix, found) = candidates.next_back()?;
             if name.starts_with(prefix) {
-                until = Bound::Excluded(prefix);
                 return Some(found);
             }
-            let same = name.chars().zip(prefix.chars()).take_while(|(ours, theirs)| ours == theirs);
-            until = Bound::Included(&name[..same.map(|(c, _)| c.len_utf8()).sum()]);
+            let same = name.bytes().zip(prefix.bytes()).take_while(|(ours, theirs)| ours == theirs);
+            let common = &name[..name.floor_char_boundary(same.count())];
+            if common < by_name.get_min()?.0.as_str() {
+                return None;
+            }
+            candidates = up_to(common);
         }
     })
 }
