@@ -8,9 +8,9 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-/// An anchor at the start of a value.
+/// An anchor at the start of a line or after any indicator that a node can follow.
 static ANCHOR: LazyLock<Regex> = LazyLock::new(|| {
-    Regex::new(r"(?-u)(?:^|[:-] |[\[{,]) *(?:![\w!]* +)?&([\w-]+)").expect("the pattern is valid")
+    Regex::new(r"(?-u)(?:^|[-?:\[{,])\s*(?:![!-~]*\s+)?&([\w-]+)").expect("the pattern is valid")
 });
 
 /// Fails if an anchor that has aliases is defined again, and another anchor follows.
