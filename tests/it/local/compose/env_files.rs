@@ -12,6 +12,8 @@ const CASES: &[[&str; 5]] = &[
     ["COMPOSE_ENV_FILES=b", RACK_IS_A_B, "", "B=b", "unset/b"],
     ["COMPOSE_ENV_FILES=a,,b", RACK_IS_A_B, "A=a", "B=${A}b\nA=${A}2\nB=$B$A", "a2/aba2"],
     ["COMPOSE_ENV_FILES=a A=own", RACK_IS_A_B, "A=a\nB=$A", "", "own/own"],
+    ["COMPOSE_ENV_FILES=/dev/null", RACK_IS_A_B, "", "", "unset/unset"],
+    ["", "env_file: [a, /dev/null]", "KAFKA_BROKER_RACK=a", "", "a"],
     ["COMPOSE_DISABLE_ENV_FILE=true", RACK_IS_A_B, "", "", "unset/unset"],
     ["COMPOSE_DISABLE_ENV_FILE=1 COMPOSE_ENV_FILES=a", RACK_IS_A_B, "A=a", "", "a/unset"],
     ["", "env_file: [a, b]", "X=a\nY=a\nP=a", "Y=b\nX\nKAFKA_BROKER_RACK=$X/$Y/$P", "a/b/dot"],
@@ -50,6 +52,14 @@ fn variables_get_the_values_of_compose() {
         let project = project.file(".env", "A=dot\nP=dot\n").file("a", a).file("b", b);
         assert_eq!(rack(&project, variables, ""), *expected, "{variables} {attributes} {a} {b}");
     }
+}
+
+#[test]
+fn env_files_may_have_comments_in_a_legacy_encoding() {
+    let project = Project::new(&format!("{BROKER}    env_file: a"))
+        .file(".env", b"# caf\xe9\nA=dot")
+        .file("a", b"# caf\xe9\nKAFKA_BROKER_RACK=$A");
+    assert_eq!(rack(&project, "", ""), "dot");
 }
 
 #[test]

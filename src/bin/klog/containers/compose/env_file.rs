@@ -39,7 +39,11 @@ impl<'a> EnvFiles<'a> {
     }
 
     pub fn read(&mut self, path: &Path, format: Format) -> Result<(), Failure> {
-        let text = self.variables.read(path)?;
+        // Compose requires UTF-8 only in the raw format.
+        let text = match format {
+            Format::Dotenv => self.variables.read_lossy(path)?,
+            Format::Raw => self.variables.read(path)?,
+        };
         let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
         let mut rest = text.trim_start();
         while !rest.is_empty() {

@@ -64,17 +64,23 @@ impl Variables {
 
     /// Reads a text file of the project, within the size limits.
     pub fn read(&self, path: &Path) -> Result<String, Failure> {
-        self.read_limited(path)
-            .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+        let text = self.read_limited(path).and_then(|bytes| text::decode(&bytes));
+        text.map_err(|error| unreadable(path, &error))
     }
 
-    fn read_limited(&self, path: &Path) -> io::Result<String> {
+    /// Like [`Variables::read`], but replaces invalid bytes with U+FFFD.
+    pub fn read_lossy(&self, path: &Path) -> Result<String, Failure> {
+        let bytes = self.read_limited(path).map_err(|error| unreadable(path, &error))?;
+        Ok(text::decode_lossy(&bytes))
+    }
+
+    fn read_limited(&self, path: &Path) -> io::Result<Vec<u8>> {
         let bytes = read_start(path)?;
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(io::Error::other("the file exceeds the limit of 1 MiB"));
         }
         self.spend(bytes.len()).map_err(io::Error::other)?;
-        text::decode(&bytes)
+        Ok(bytes)
     }
 
     /// Replaces the references in `text`. Adds to `unset` the variables that have neither a value
@@ -163,12 +169,20 @@ impl Variables {
 
 /// Reads a regular file, up to one byte past the size limit.
 pub fn read_start(path: &Path) -> io::Result<Vec<u8>> {
+    // Projects name this device where they want no env file.
+    if path == Path::new("/dev/null") {
+        return Ok(Vec::new());
+    }
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> Failure {
+    Failure::usage(format!("cannot read {}: {error}", path.display()))
 }
 
 /// Returns the length of the variable name at the start of `text`.
