@@ -146,8 +146,8 @@ fn config_mistake(scope: Option<Scope>, name: &str, value: &str) -> Option<Strin
         "commas do not separate configs: pass each KEY=VALUE as its own argument, repeating the \
          flag if there is one (-c a=1 -c b=2)"
     } else if name.ends_with(".ms") && value.contains(char::is_alphabetic) {
-        "the value is in milliseconds; on the command line, it can also be a duration such as 90s, \
-         12h or 7d"
+        "the value is in milliseconds; on the command line and in YAML, it can also be a whole \
+         number with a unit, such as 90s, 12h or 7d"
     } else {
         return None;
     };
