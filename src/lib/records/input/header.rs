@@ -24,6 +24,8 @@ pub(super) struct Header {
     pub delimiter: u8,
     /// The distinct, non-empty column names.
     pub names: Vec<String>,
+    /// The number of columns up to the last one that has a name in the input.
+    pub width: usize,
     /// The length of the input up to the end of the header.
     pub consumed: usize,
     /// Whether a space follows each delimiter, and is therefore not part of the cell.
@@ -70,7 +72,8 @@ impl Header {
             sample.check_first_row_is_no_data()?;
         }
         let names = column_names(&row)?;
-        check_header_row(&samples, index, &row, &names, warnings);
+        let width = filled_width(&row);
+        check_header_row(&samples, index, &row, &names[..width], warnings);
 
         let is_padded = is_padded(&input[start..][span.clone()], &row, sample.delimiter);
         if is_padded {
@@ -83,6 +86,7 @@ impl Header {
         Ok(Some(Header {
             delimiter: sample.delimiter,
             names,
+            width,
             consumed: start + span.end,
             is_padded,
             row,
@@ -120,6 +124,7 @@ impl Header {
         Ok(Some(Header {
             delimiter: sample.delimiter,
             names: column_names(&row)?,
+            width: filled_width(&row),
             consumed: start,
             is_padded: is_padded(first, &sample.rows[0], sample.delimiter),
             row,
@@ -195,7 +200,7 @@ impl Header {
             let missing = || {
                 format!(
                     "no column '{path}' in the header '{}'",
-                    excerpt(self.names.join(", ").as_bytes())
+                    excerpt(self.names[..self.width].join(", ").as_bytes())
                 )
             };
             self.names
@@ -214,6 +219,14 @@ impl Header {
                 .map(|(name, path)| Ok((name.clone(), column(path)?)))
                 .collect::<Result<_, String>>()?,
         })
+    }
+
+    /// Returns how many cells of a row become fields, or `None` if the row does not fit. `filled` is
+    /// its [`filled_width`]. Unnamed columns at the end are often only padding, so they count only
+    /// if the row fills them and is exactly as long as the header.
+    pub fn fields_count(&self, row: &ByteRecord, filled: usize) -> Option<usize> {
+        let fits = (filled..=row.len()).contains(&self.width) || row.len() == self.names.len();
+        fits.then_some(filled.max(self.width))
     }
 
     pub fn is_repeated_by(&self, row: &ByteRecord) -> bool {
@@ -358,8 +371,10 @@ impl Sample {
         let title = &self.rows[index - 1];
         let header = &self.rows[index];
         let is_one_cell = filled_width(title) == 1;
-        let is_set_apart =
-            self.gaps.contains(&index) || (is_one_cell && title.len() == header.len());
+        // Above a row of only data, a padded cell is a header with unnamed columns.
+        let is_padded_title =
+            is_one_cell && title.len() == header.len() && !header.iter().all(has_type);
+        let is_set_apart = self.gaps.contains(&index) || is_padded_title;
         let has_title = if has_number(header) {
             is_set_apart && is_one_cell
         } else {
@@ -512,7 +527,7 @@ fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
 
     let mut seen = BTreeSet::new();
     let mut names = Vec::new();
-    for (number, cell) in (1..=filled_width(row)).zip(row) {
+    for (number, cell) in (1..=row.len()).zip(row) {
         let name = match str::from_utf8(cell).map_err(|_| NOT_UTF8)?.trim() {
             "" => format!("column_{number}"),
             name => name.to_owned(),

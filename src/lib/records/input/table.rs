@@ -10,6 +10,7 @@ use super::rows::{CELLS_MAX, RowReader, cell_spans, filled_width, padding_len, r
 use super::{FieldMapping, InputError, ParseStep, Warnings};
 use crate::records::json::unescaped_len;
 use crate::records::jsonl::{write_escaped, write_string};
+use crate::records::text::count_of;
 use crate::schema::CellType;
 use crate::types::text::bom_len;
 
@@ -93,12 +94,12 @@ impl TableParser {
             if reader.read(&mut self.row).is_none() {
                 break;
             }
-            if (filled_width(&self.row)..=self.row.len()).contains(&self.types.len()) {
+            if self.header.fields_count(&self.row, filled_width(&self.row)).is_some() {
                 for (cell_type, cell) in self.types.iter().zip(&self.row) {
                     self.converter.observe(*cell_type, cell);
                 }
-                if let Some(index) = timestamp_index {
-                    timestamps.observe(&self.row[index]);
+                if let Some(cell) = timestamp_index.and_then(|index| self.row.get(index)) {
+                    timestamps.observe(cell);
                 }
             }
         }
@@ -131,20 +132,21 @@ impl TableParser {
         let invalid = |reason| InputError { reason, consumed: Some(consumed) };
         let text = &input[start.min(consumed)..consumed];
         let text = text.strip_suffix(b"\n").or_else(|| text.strip_suffix(b"\r")).unwrap_or(text);
-        self.check_row(text, width).map_err(invalid)?;
+        let fields_count = self.check_row(text, width).map_err(invalid)?;
         if is_totals_row(&self.row) {
             warnings
                 .add("a row looks like the totals of a spreadsheet; it is read like any other row");
         }
 
-        self.convert_row(text).map_err(invalid)?;
+        self.convert_row(text, fields_count).map_err(invalid)?;
         let record = self.fields.record(&self.json, timestamps, warnings).map_err(invalid)?;
         Ok(ParseStep::Record(record, consumed))
     }
 
     /// Checks the quotes and the number of cells of the current row, which was read from `text` and
     /// has the [`filled_width`] `width`. Splits a TSV row again if its quotes turn out to be data.
-    fn check_row(&mut self, text: &[u8], mut width: usize) -> Result<(), String> {
+    /// Returns the number of its fields.
+    fn check_row(&mut self, text: &[u8], mut width: usize) -> Result<usize, String> {
         // Databases and awk write TSV without quoting, so a quote may be data.
         let is_tsv = self.header.delimiter == b'\t';
         if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row, self.header.delimiter)
@@ -172,18 +174,16 @@ impl TableParser {
         if self.row.len() > CELLS_MAX {
             return Err(format!("the row has more than the limit of {CELLS_MAX} cells"));
         }
-        if !(width..=self.row.len()).contains(&self.prefixes.len()) {
-            return Err(format!(
-                "expected {} cells as in the header, found {}",
-                self.prefixes.len(),
-                self.row.len()
-            ));
-        }
-        Ok(())
+        self.header.fields_count(&self.row, width).ok_or_else(|| {
+            let is_short = self.row.len() < self.header.width;
+            let expected = if is_short { self.header.width } else { self.header.names.len() };
+            let expected = count_of(expected as u64, "cell");
+            format!("expected {expected} as in the header, found {}", self.row.len())
+        })
     }
 
     /// Writes the current row, which was read from `text`, to `self.json`.
-    fn convert_row(&mut self, text: &[u8]) -> Result<(), String> {
+    fn convert_row(&mut self, text: &[u8], fields_count: usize) -> Result<(), String> {
         let quoted: Vec<bool> = if self.header.is_padded {
             cell_spans(text, &self.row, self.header.delimiter).map(|span| span.is_quoted).collect()
         } else {
@@ -191,7 +191,9 @@ impl TableParser {
         };
         let needs_escapes = unescaped_len(self.row.as_slice()) < self.row.as_slice().len();
         self.json.clear();
-        for (index, (prefix, cell)) in self.prefixes.iter().zip(&self.row).enumerate() {
+        for (index, (prefix, cell)) in
+            self.prefixes[..fields_count].iter().zip(&self.row).enumerate()
+        {
             let cell = if index > 0 && quoted.get(index) == Some(&false) {
                 cell.strip_prefix(b" ").unwrap_or(cell)
             } else {
