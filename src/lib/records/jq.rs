@@ -215,7 +215,11 @@ impl JqFilter {
     pub fn edit(&self, input: &JqInput<'_>) -> Result<Vec<EditedRecord>, JqError> {
         let record = input.record();
         let object = Object::Lazy(input, self.compiled.guard);
-        let evaluator = Evaluator { keeps_tombstone: record.value.is_none(), ..self.evaluator() };
+        let evaluator = Evaluator {
+            keeps_tombstone: record.value.is_none(),
+            edited_value: record.value,
+            ..self.evaluator()
+        };
         let mut records = Vec::new();
         let mut bytes_len = 0;
         let root = Value::Object(object.clone());
@@ -287,6 +291,7 @@ impl JqFilter {
             stack: StackBase::here(),
             steps: Steps::default(),
             keeps_tombstone: false,
+            edited_value: None,
         }
     }
 }

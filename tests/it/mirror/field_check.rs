@@ -100,6 +100,12 @@ fn copy_accepts_new_optional_and_unselected_fields() {
         ".value.meta.tmp=1|del(.value.meta.tmp)",
         ".value.Cards=.value.cards|del(.value.cards)",
         ".value|=.user|del(.value.phone)",
+        ".value.phone?=1",
+        ".value.phone=.value.user.phone",
+        ".value+=.value.user|del(.value.phone)",
+        "[del(.value.id),del(.value.email)][]",
+        ".value.id=1,.value.id=2",
+        "del(..|.phone?)",
         r#"select(all(.headers[];.name!="other"))"#,
         r#"del(.value.email) --where .key=="b""#,
         "del(.value.emial) -o :1",
@@ -117,6 +123,66 @@ fn assignment_stops_before_the_first_record_with_a_similar_name() {
             .assert_failure(1, &["offset 2 (nearest: email", "to add the field"]);
         assert!(!ok_words(&node, &format!("consume {target} -e"), "").contains("SECRET"));
     }
+}
+
+#[test]
+fn assignment_stops_before_a_record_that_has_the_field_in_another_object() {
+    let node = node_with_users();
+    let cases = [
+        (".value.phone=null", "correct the path"),
+        (".value.number=null", "correct the path"),
+        (".value.user.email=null", "correct the path"),
+        (".value.payload.email=null", "correct the path"),
+        (".value+={phone:null}", "correct the path"),
+        (".value*={user:{phoen:null}}", "nearest: phone"),
+    ];
+    for (case, (code, cause)) in cases.into_iter().enumerate() {
+        run_words(&node, &format!("topic copy t c{case} --map {code}"), "")
+            .assert_failure(1, &["offset 2", cause]);
+        assert!(!ok_words(&node, &format!("consume c{case} -e"), "").contains("SECRET"));
+    }
+    // The first record has no item that could have the field.
+    let input = "{\"id\":1,\"a\":[]}\n{\"id\":2,\"a\":[{\"id\":3}]}\n";
+    ok_words(&node, "produce p --map .value.a[].id=0", input);
+    assert_eq!(ok_words(&node, "consume p -e", ""), input.replace('3', "0"));
+}
+
+#[test]
+fn edits_that_are_joined_by_a_comma_are_refused() {
+    let node = node_with_users();
+    for code in ["del(.value.id),del(.value.email)", "select(.key)|.value.id=0,.value.email|=0"] {
+        run_words(&node, &format!("topic copy t c --map {code}"), "")
+            .assert_failure(2, &["join the edits with |"]);
+    }
+}
+
+#[test]
+fn question_mark_does_not_pass_on_a_field_inside_text_or_an_array() {
+    let node = Node::start();
+    let cases = [
+        ("del(.value.email?)", r#"k={"email":"SECRET""#),
+        (".value|=del(.email?)", "k=email:SECRET"),
+        (".value.email?|=null", r#"k=[{"email":"SECRET"}]"#),
+        ("del(.value.raw?.email?)", r#"k={"raw":"{\"email\":\"SECRET\"}"}"#),
+        ("del(.key.email?)", r#"{"email":"SECRET"}={}"#),
+    ];
+    for (case, (code, record)) in cases.into_iter().enumerate() {
+        ok_words(&node, &format!("produce t{case} -K ="), record);
+        let refused = run_words(&node, &format!("topic copy t{case} c{case} --map {code}"), "")
+            .assert_failure(1, &["? only allows a field to be absent"]);
+        assert!(!refused.stderr.contains("SECRET"), "{refused:?}");
+    }
+}
+
+#[test]
+fn mask_leaves_a_null_parent_null() {
+    let node = Node::start();
+    let unmasked = "{\"card\":null}\n{\"id\":1}\n";
+    ok_words(&node, "produce t", &format!("{{\"card\":{{\"pin\":\"a\"}}}}\n{unmasked}"));
+    ok_words(&node, r#"topic copy t c --map .value.card.pin|=hmac("k")"#, "");
+    assert_eq!(ok_words(&node, "consume c -e -o 1", ""), unmasked);
+    run_words(&node, r#"topic copy t d --map .card.pin|=hmac("k")"#, "")
+        .assert_failure(1, &["fields are below .value"]);
 }
 
 #[test]

@@ -209,11 +209,20 @@ impl<'a> Evaluator<'a> {
                 Ok(())
             })?;
             match first {
+                Some(Value::Null) if self.keeps_null_parent(&whole, &path)? => {}
                 Some(new) => whole = paths::set(whole, &path, new)?,
                 None => deleted.push(path),
             }
         }
         paths::delete(whole, deleted)
+    }
+
+    /// Returns whether `path` is below a null in the value under `--map`. jq would create an object
+    /// just to hold a null, which is data that the source lacks and that its schema may forbid.
+    fn keeps_null_parent(&self, whole: &Value<'a>, path: &[Value<'a>]) -> Outcome<'a, bool> {
+        let Some((_, parent)) = path.split_last() else { return Ok(false) };
+        let is_in_value = !whole.is_record() || path[0].as_str() == Some("value");
+        Ok(self.edited_value.is_some() && is_in_value && paths::get(whole, parent)?.is_null())
     }
 
     /// The state is the last output of the update, or null if it has none.

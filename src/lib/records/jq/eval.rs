@@ -17,6 +17,8 @@ pub(super) struct Evaluator<'a> {
     pub steps: Steps,
     /// Whether the record is a tombstone under `--map`. Its value then has no paths to edit.
     pub keeps_tombstone: bool,
+    /// The value of the record under `--map`.
+    pub edited_value: Option<&'a [u8]>,
 }
 
 /// One binding, and those outside it.
@@ -130,6 +132,11 @@ impl<'a> Evaluator<'a> {
                 self.with(key, env, input, &mut |input, key| {
                     self.run(base, env, input, &mut |item| match self.index(&item, &key) {
                         Err(error) if *is_optional && error.is_catchable() && item.has_place() => {
+                            if T::HAS_PATH && self.hides_field(base, item.value(), &key) {
+                                let template = "Cannot index %t with string \"%s\"; \
+                                     ? only allows a field to be absent from an object";
+                                return Err(Exception::fatal(template, &[item.value(), &key]));
+                            }
                             Ok(())
                         }
                         child => child?.map_or(Ok(()), &mut *emit),
@@ -348,6 +355,18 @@ impl<'a> Evaluator<'a> {
         Ok(Some(item.child(key, paths::index(item.value(), key)?)))
     }
 
+    /// Returns whether `--map` would pass on the field `key` unedited, inside text or an array.
+    /// `parent` is an output of `base`. A search such as `.. | .a?` expects other types.
+    fn hides_field(&self, base: &Expr, parent: &Value<'a>, key: &Value<'a>) -> bool {
+        let Some(value) = self.edited_value else { return false };
+        let is_named = ends_in_name(base);
+        let can_hide = match parent.as_str() {
+            Some(text) => is_named || std::ptr::eq(text.as_bytes(), value),
+            None => is_named && parent.is_container(),
+        };
+        can_hide && key.as_str().is_some()
+    }
+
     /// Returns whether this member is the value of a tombstone that stays one.
     pub fn is_kept_value(&self, object: &Value<'a>, name: Option<&str>) -> bool {
         self.keeps_tombstone && object.is_record() && name == Some("value")
@@ -558,6 +577,16 @@ fn skip<'s, 'a>(env: Env<'s, 'a>, count: usize) -> Env<'s, 'a> {
 pub(super) fn is_single<'a>(expr: &'a Expr, env: Env<'_, 'a>) -> bool {
     expr.is_single
         || matches!(expr.kind, Kind::Parameter(distance) if parameter(env, distance).0.is_single)
+}
+
+/// Returns whether the last step of a path is the name of a member.
+fn ends_in_name(path: &Expr) -> bool {
+    match &path.kind {
+        Kind::Members(_) => true,
+        Kind::Index { key, .. } => key.literal_text().is_some(),
+        Kind::Pipe(_, last) => ends_in_name(last),
+        _ => false,
+    }
 }
 
 /// Returns `test` if the expression is `select(test)`, and `test` has at most one output.

@@ -4,9 +4,13 @@
 //! is accepted once a record has it. Until then, a record is refused if it has:
 //!
 //! - the parent of a field that is deleted or updated, unless the schema declares the field;
-//! - a name that resembles the missing one, also if that is only assigned or is declared.
+//! - a name that resembles the missing one, also if that is only assigned or is declared;
+//! - the name of an assigned field in another object of its value, unless the schema declares the
+//!   field or the expression names both.
 
 use std::collections::BTreeSet;
+
+use memchr::memmem;
 
 use super::input::JqInput;
 use super::strings::from_json;
@@ -42,6 +46,8 @@ struct Unseen {
     names: Option<BTreeSet<String>>,
     /// The one of them that it seems to be a misspelling of.
     similar: Option<String>,
+    /// Whether a record had the name in another object.
+    is_misplaced: bool,
 }
 
 /// A name that fails a [`FieldCheck`].
@@ -66,6 +72,7 @@ impl FieldCheck {
                 is_declared: false,
                 names: None,
                 similar: None,
+                is_misplaced: false,
             }
         };
         Ok(FieldCheck { unseen: targets.iter().map(unseen).collect(), has_seen_value: false })
@@ -79,7 +86,11 @@ impl FieldCheck {
         self.unseen.retain_mut(|unseen| {
             // Such a field is most likely in the value, so a tombstone says nothing about it.
             let is_anywhere = unseen.target.parent.first() == Some(&Step::Descend);
-            (is_anywhere && !has_value) || !unseen.observe(&root, declares)
+            let is_unseen = (is_anywhere && !has_value) || !unseen.observe(&root, declares);
+            if is_unseen && !unseen.is_declared && !unseen.is_misplaced {
+                unseen.is_misplaced = unseen.target.is_elsewhere_in(input, &root);
+            }
+            is_unseen
         });
     }
 
@@ -94,7 +105,7 @@ impl FieldCheck {
     pub fn is_settled(&self) -> bool {
         let is_settled = |unseen: &Unseen| {
             let may_be_new = unseen.target.may_be_new && self.has_seen_value;
-            unseen.similar.is_none() && (unseen.is_declared || may_be_new)
+            !unseen.looks_mistaken() && (unseen.is_declared || may_be_new)
         };
         self.unseen.iter().all(is_settled)
     }
@@ -135,9 +146,13 @@ impl Unseen {
         is_found
     }
 
+    fn looks_mistaken(&self) -> bool {
+        self.similar.is_some() || (self.is_misplaced && !self.is_declared)
+    }
+
     fn is_refused(&self) -> bool {
         let is_required = !self.target.may_be_new && !self.is_declared;
-        self.similar.is_some() || (is_required && self.names.is_some())
+        self.looks_mistaken() || (is_required && self.names.is_some())
     }
 
     fn describe(&self, records: &str) -> UnknownField {
@@ -155,16 +170,40 @@ impl Unseen {
         names.sort_by_cached_key(|other| (distance(name, other), *other));
         names.dedup();
         names.truncate(SUGGESTIONS_MAX);
-        if !names.is_empty() {
+        if self.is_misplaced {
+            message += ", but another object of the value has a field of that name";
+        } else if !names.is_empty() {
             message += &format!(" (nearest: {})", names.join(", "));
         }
         let intent = if *may_be_new { "to add the field" } else { "if it may be absent" };
-        let hint = format!("correct the name, or write {optional} {intent}");
+        let mistake = if self.is_misplaced { "path" } else { "name" };
+        let hint = format!("correct the {mistake}, or write {optional} {intent}");
         UnknownField { message, hint }
     }
 }
 
 impl Target {
+    /// Returns whether an assignment would add this field to a value that has it in another object.
+    fn is_elsewhere_in(&self, input: &JqInput<'_>, root: &Value<'_>) -> bool {
+        let is_in_value = matches!(self.parent.first(), Some(Step::Name(part)) if part == "value");
+        if !self.may_be_new || self.is_named_elsewhere || !is_in_value {
+            return false;
+        }
+        // A new field is checked in every record, and the search is cheaper than the walk.
+        let text = input.record().value.unwrap_or_default();
+        if memmem::find(text, self.name.as_bytes()).is_none() {
+            return false;
+        }
+        // A null parent or an empty array does not show which fields belong in it.
+        let parents = values_at(root, &self.parent);
+        let is_absent = parents.is_empty() && !self.parent.contains(&Step::Each);
+        if !is_absent && parents.iter().all(Value::is_null) {
+            return false;
+        }
+        let parts = values_at(root, &[Step::Name("value".to_owned()), Step::Descend]);
+        parts.iter().any(|part| get(part, &self.name).is_some())
+    }
+
     /// Returns whether the schema declares `name` in this target's parent.
     fn declares(&self, name: &str, declares: Declares<'_>) -> bool {
         let mut path = Vec::new();

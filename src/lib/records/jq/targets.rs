@@ -24,6 +24,8 @@ pub(super) struct Target {
     pub form: Form,
     /// Whether it is only assigned, which can be meant to add it.
     pub may_be_new: bool,
+    /// Whether the expression also names it in another parent, as in `.a = .b.a`.
+    pub is_named_elsewhere: bool,
 }
 
 /// How the expression names a [`Target`].
@@ -84,6 +86,8 @@ struct Analysis<'t> {
     replaced: Vec<Place>,
     /// The names that the expression has put into objects.
     created: Vec<&'t str>,
+    /// The parent and the name of each member that the expression reads or edits.
+    named: Vec<(Place, &'t str)>,
     /// The functions that are being analysed.
     calls: Vec<&'t Def<&'t str>>,
     visits_count: usize,
@@ -96,7 +100,40 @@ pub(super) fn of_expression(term: &Term<'_>) -> Result<Vec<Target>, String> {
     if analysis.visits_count > VISITS_MAX {
         return Err("its functions call each other too often to check its fields".to_owned());
     }
+    check_commas(term)?;
+    for target in &mut analysis.targets {
+        let mut named = analysis.named.iter();
+        target.is_named_elsewhere =
+            named.any(|(parent, name)| *name == target.name && *parent != target.parent);
+    }
     Ok(analysis.targets)
+}
+
+/// Rejects `del(.value.a), del(.value.b)`. Each of its results has the field that the other masks.
+fn check_commas<'t>(term: &'t Term<'t>) -> Result<(), String> {
+    match term {
+        Term::Def(_, body) => return check_commas(body),
+        Term::BinOp(first, BinaryOp::Pipe(_), next) => {
+            check_commas(first)?;
+            return check_commas(next);
+        }
+        _ => {}
+    }
+    let edited_place = |item: &'t Term<'t>| {
+        let paths = match item {
+            Term::Call("del", arguments) => arguments.first()?,
+            Term::BinOp(paths, BinaryOp::Assign | BinaryOp::Update, _) => &**paths,
+            _ => return None,
+        };
+        Some(Analysis::default().visit(paths, &[], Role::Read, &None))
+    };
+    let places: Option<Vec<Place>> = items(term).into_iter().map(edited_place).collect();
+    if places.is_some_and(|places| places.iter().any(|place| *place != places[0])) {
+        return Err("a comma writes one record for each edit, without the other edits; join the \
+             edits with |, or write [A, B][] to get several records"
+            .to_owned());
+    }
+    Ok(())
 }
 
 impl<'t> Analysis<'t> {
@@ -219,6 +256,10 @@ impl<'t> Analysis<'t> {
             BinaryOp::UpdateMath(operator) => {
                 self.visit(right, at, Role::Read, scope);
                 self.merge(&first, *operator, right, scope);
+                // `.value += .value.user` may bring any members.
+                if matches!(right, Term::Path(..)) && !is_in_headers {
+                    self.replaced.push(first);
+                }
                 at.to_vec()
             }
             BinaryOp::Update | BinaryOp::Assign | BinaryOp::UpdateAlt => {
@@ -371,6 +412,9 @@ impl<'t> Analysis<'t> {
             return below(object, Step::Each);
         }
         let place = below(at, Step::Name(name.to_owned()));
+        if !self.named.iter().any(|(parent, other)| *other == name && parent == at) {
+            self.named.push((at.to_vec(), name));
+        }
         let is_created = at == [Step::Descend] && self.created.contains(&name);
         // `.name? == "a"` does not name a target.
         let hides_key = is_optional && compared(&place).is_some();
@@ -386,12 +430,17 @@ impl<'t> Analysis<'t> {
         place
     }
 
-    /// Notes that `+ {a: 1}` assigns `.a`.
+    /// Notes that `+ {a: 1}` assigns `.a`, and `* {a: {b: 1}}` assigns `.a.b`.
     fn merge(&mut self, at: &[Step], operator: Math, operand: &'t Term<'t>, scope: &Scope<'t>) {
         let (Math::Add | Math::Mul, Term::Obj(members)) = (operator, operand) else { return };
-        for (key, _) in members {
+        for (key, value) in members {
             let place = self.index(at, key, Opt::Essential, Role::Assigned, scope);
-            self.replaced.push(place);
+            match (operator, value) {
+                (Math::Mul, Some(inner @ Term::Obj(_))) => {
+                    self.merge(&place, operator, inner, scope);
+                }
+                _ => self.replaced.push(place),
+            }
         }
     }
 
@@ -415,7 +464,8 @@ impl<'t> Analysis<'t> {
         let is_known = self.targets.iter().any(|it| it.parent == parent && it.name == name);
         if !is_known && !parent.is_empty() && !parent.contains(&Step::Entries) {
             let parent = parent.to_vec();
-            self.targets.push(Target { parent, name: name.to_owned(), form, may_be_new });
+            let name = name.to_owned();
+            self.targets.push(Target { parent, name, form, may_be_new, is_named_elsewhere: false });
         }
     }
 }
