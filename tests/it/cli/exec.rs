@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write as _};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::Instant;
 
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
@@ -210,6 +211,21 @@ fn time_limit_kills_all_processes_of_a_command() {
 }
 
 #[test]
+fn command_that_succeeds_while_klog_is_stopped_does_not_time_out() {
+    let node = node_with_records(4, 1);
+    let mut member = Member::start(&node, HOLD, "-e -j 4 --exec-timeout 3s --retries 0");
+    assert_eq!([(); 4].map(|()| member.line().unwrap()), ["1 started"; 4]);
+    member.process.signal(Signal::SIGSTOP);
+    member.release();
+    assert_eq!([(); 4].map(|()| member.line().unwrap()), ["ended"; 4]);
+    let ended = Instant::now();
+    until("the limit passes", TEST_TIMEOUT, || (ended.elapsed().as_secs() >= 3).then_some(()));
+    member.process.signal(Signal::SIGCONT);
+    assert_eq!(member.wait(), (Some(0), vec![]), "{}", member.stderr());
+    assert_eq!(unprocessed(&node), "");
+}
+
+#[test]
 fn background_process_keeps_its_stderr_and_delays_nothing() {
     let node = node_with_records(1, 2);
     ok(&node, &["topic", "create", "dlq"], b"");
@@ -247,12 +263,16 @@ fn command_has_no_terminal() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_interrupts_the_commands_of_a_share_group() {
-    let node = node_with_records(1, 1);
-    let script = "take --exec 'cat; exec cat <&3' 3<&0";
-    let mut terminal = on_terminal(&node, "--share", script);
-    terminal.wait_for_text("1\n");
-    terminal.press("\x03");
-    terminal.wait_for_text("the command failed (signal: 2");
+    for (trap, ending) in [("-", "signal: 2"), ("exit 0", "exit status: 0")] {
+        let node = node_with_records(1, 1);
+        let command = format!(r#"trap "{trap}" INT; cat; while :; do sleep 0.1; done"#);
+        let script = format!("take --exec '{command}'");
+        let mut terminal = on_terminal(&node, "--share", &script);
+        terminal.wait_for_text("1\n");
+        terminal.press("\x03");
+        terminal.wait_for_text(&format!("the command was interrupted ({ending}"));
+        assert_eq!(text(&node, &["consume", "t", "--share", "g", "-e"]), "1\n");
+    }
 }
 
 /// Presses Ctrl-Z while a command runs for the only record, and waits until all its processes have

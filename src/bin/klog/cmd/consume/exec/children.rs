@@ -135,17 +135,23 @@ impl Children {
     /// Kills a command with all its processes. Returns false if it has already ended.
     pub fn kill(&self, tree: ProcessTree) -> bool {
         let mut state = self.state();
+        // It may have exited while klog was stopped, so that its SIGCHLD is still pending.
+        state.reap();
         let Some(slot) = state.slots.iter().position(|it| *it == Some(tree)) else { return false };
         StoppedTrees::stop(&[tree]).signal(Signal::SIGKILL);
         state.set_slot(slot, None);
         true
     }
 
-    /// Sends SIGINT to the commands' process groups, as a terminal does.
-    pub fn interrupt(&self) {
-        for tree in self.state().running() {
+    /// Sends SIGINT to the commands' process groups, as a terminal does. Returns those commands.
+    pub fn interrupt(&self) -> Vec<ProcessTree> {
+        let mut state = self.state();
+        state.reap();
+        let running = state.running();
+        for tree in &running {
             let _ = killpg(tree.leader, Signal::SIGINT);
         }
+        running
     }
 
     /// Kills the running commands and the guard. What finished commands have left in the background

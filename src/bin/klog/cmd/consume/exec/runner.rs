@@ -169,6 +169,8 @@ impl Monitor {
                 let was_running = spawn_blocking(move || children.kill(tree)).await?;
                 timed_out = was_running.then_some(Ending::TimedOut(limit));
                 limit = Duration::MAX;
+                // Only a command that survives SIGKILL is reported again.
+                report_at = elapsed.saturating_mul(2).max(SLOW_AFTER);
             } else if elapsed >= report_at {
                 self.report(report_at);
                 report_at = report_at.saturating_mul(2);

@@ -38,6 +38,7 @@ pub async fn run(
         printer,
         running: JoinSet::new(),
         jobs: Vec::new(),
+        interrupted: Vec::new(),
         delayed: Vec::new(),
         consecutive_failures: 0,
         failed: BTreeSet::new(),
@@ -93,7 +94,7 @@ async fn finish_running(workers: &mut Workers<'_>, queue: &mut Queue<'_>) -> any
         workers.supervise_commands(queue);
         if !is_interrupted && signals::has_ctrl_c() {
             is_interrupted = true;
-            workers.runner.children.interrupt();
+            workers.interrupted = workers.runner.children.interrupt();
         }
         for delayed in workers.delayed.drain(..) {
             queue.acknowledge(&[delayed.job.delivery], AcknowledgeType::Release);
@@ -116,6 +117,9 @@ struct Workers<'a> {
     running: JoinSet<FinishedCommand>,
     /// The jobs in `running` whose commands were not killed.
     jobs: Vec<(ProcessTree, Job)>,
+    /// The commands that got Ctrl-C. Their status does not show that they have processed the
+    /// record, because many programs handle SIGINT by exiting with 0.
+    interrupted: Vec<ProcessTree>,
     delayed: Vec<DelayedRetry>,
     consecutive_failures: u32,
     /// The records whose last attempt in this process failed. Kept only if the run is bounded.
@@ -252,15 +256,17 @@ impl Workers<'_> {
         queue.record_activity();
         // Closing the consumer releases the record.
         ending.check_runnable(|| format!("released {tp}, offset {offset}"))?;
-        if ending.is_success() {
+        let is_interrupted = self.interrupted.contains(&tree);
+        if ending.is_success() && !is_interrupted {
             queue.acknowledge(&[delivery], AcknowledgeType::Accept);
             self.consecutive_failures = 0;
             self.failed.remove(&(tp, offset));
             return Ok(());
         }
 
+        let result = if is_interrupted { "was interrupted" } else { "failed" };
         queue.out.warn(format!(
-            "the command failed ({ending}) on delivery {} of {tp}, offset {offset}",
+            "the command {result} ({ending}) on delivery {} of {tp}, offset {offset}",
             delivery.count()
         ));
         if queue.is_bounded() {
