@@ -26,8 +26,6 @@ use crate::error::{Code, Failure};
 use crate::output::keys::PartitionKey;
 use crate::session::Session;
 
-/// The error code for a group that does not exist.
-
 pub fn command() -> Subcommand {
     Subcommand::group("group", "Inspect consumer and share groups and manage their offsets")
         .examples(&[

@@ -12,6 +12,8 @@ use crate::cmd::topic::delete;
 use crate::error::{self, Code, Failure};
 use crate::session::Session;
 
+type ItemResults<K, T> = Vec<(K, Result<T, ClientError>)>;
+
 /// Sends the requests of a plan, or has the brokers validate them.
 struct Execution<'a> {
     session: &'a Session,
@@ -185,7 +187,7 @@ impl<'a> Execution<'a> {
     fn record<'i, K, T>(
         &mut self,
         items: impl Iterator<Item = &'i [usize]>,
-        results: Result<Vec<(K, Result<T, ClientError>)>, ClientError>,
+        results: Result<ItemResults<K, T>, ClientError>,
     ) {
         let results = match results {
             Ok(results) => results,
