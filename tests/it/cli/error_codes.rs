@@ -28,9 +28,20 @@ fn one_condition_has_one_code() {
         "group forget x t -y",
         "group reset x --to 0 -y",
     ];
+    let unknown_config = [
+        "topic config get t no.such",
+        "topic config set t no.such=1",
+        "topic config unset t no.such",
+        "topic create x -c no.such=1",
+        "config get no.such",
+        "config set no.such=1",
+    ];
     for (expected, commands) in [
         ("unknown_group", &missing_group[..]),
         ("unknown_topic", &["topic describe x", "topic config set x retention.ms=1"]),
+        ("unknown_setting", &unknown_config[..]),
+        ("INVALID_CONFIG", &["topic config set t segment.bytes=soon"]),
+        ("unknown_profile", &["topic list --profile x", "profile use x"]),
         ("TOPIC_ALREADY_EXISTS", &["topic create t", "topic copy t u"]),
         ("too_few_brokers", &["topic create x -r 3", "topic replicas t -r 3"]),
         ("unknown_broker", &["topic replicas t -r 1 --on 9", "cluster unregister 9 -y"]),

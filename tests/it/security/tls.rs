@@ -129,7 +129,7 @@ fn client_verifies_the_broker_certificate() {
         "self-signed",
         false,
         &[&authorities],
-        "is self-signed: to trust it, pass a copy with -X ssl.ca.location",
+        "is a CA certificate or is self-signed: to trust it, pass a copy with -X ssl.ca.location",
     );
     check("broker", false, &[&authorities], "not valid for name");
     check("broker", false, &[&authorities, "ssl.endpoint.identification.algorithm=none"], "");

@@ -117,9 +117,14 @@ pub fn from_config_request<'a>(
     configs: impl IntoIterator<Item = (&'a str, &'a str)>,
 ) -> Failure {
     let is_invalid = error.code() == Some(ErrorCode::InvalidConfig);
-    let failure = super::classify(&error.into());
+    let mut failure = super::classify(&error.into());
     if !is_invalid {
         return failure;
+    }
+    // Only the message tells an unknown name from an invalid value.
+    let is_unknown = |kind| failure.message.contains(&format!("Unknown {kind} config name"));
+    if ["topic", "broker", "group"].into_iter().any(is_unknown) {
+        failure.code = Code::UnknownSetting;
     }
     match configs.into_iter().find_map(|(name, value)| config_mistake(scope, name, value)) {
         Some(hint) => failure.hint(hint),

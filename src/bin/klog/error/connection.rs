@@ -85,8 +85,8 @@ fn certificate_hint(problem: CertificateProblem) -> &'static str {
              certificate needs its direct issuer"
         }
         CertificateProblem::SelfSigned => {
-            "the broker's certificate is self-signed: to trust it, pass a copy with -X \
-             ssl.ca.location=FILE"
+            "the broker's certificate is a CA certificate or is self-signed: to trust it, pass a \
+             copy with -X ssl.ca.location=FILE"
         }
         CertificateProblem::UnsupportedAlgorithm => {
             "if only a CA's key or signature is unsupported, trust the broker's certificate \

@@ -104,8 +104,8 @@ impl Profiles {
         let Some(name) = requested.or(self.current.as_deref()) else { return Ok(None) };
         let location = path().map_or_else(String::new, |path| format!(" in {}", path.display()));
         let failure = || {
-            Failure::usage(format!("profile '{name}' does not exist{location}"))
-                .hint(self.list_hint())
+            let usage = Failure::usage(format!("profile '{name}' does not exist{location}"));
+            Failure { code: Code::UnknownProfile, ..usage }.hint(self.list_hint())
         };
         let profile = self.profiles.get(name).ok_or_else(failure)?;
         Ok(Some(SelectedProfile { name, profile, explicit: requested.is_some() }))

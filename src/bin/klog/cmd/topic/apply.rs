@@ -154,8 +154,9 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     let declared = read(path)?;
     // An empty file is probably the output of a generator that failed.
     if scope.is_some() && declared.is_empty() {
-        let failure = Failure::usage("no topics are declared, so --prune would delete every topic");
-        return Err(failure.hint("to delete every topic, run: klog topic delete -r '.*'").into());
+        let message = "no topics are declared, so --prune would delete every topic that it matches";
+        let hint = "check the file; if you do want to delete them, see 'klog topic delete --help'";
+        return Err(Failure::usage(message).hint(hint).into());
     }
 
     let session = Session::open_current(ctx)?;
