@@ -41,7 +41,7 @@ pub(crate) use memory::usable_memory;
 pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use permissions::{check_not_planted, make_private};
 pub use preallocate::{FullLen, is_excessive};
-pub use reserve::Reserve;
+pub use reserve::{Loan, Reserve};
 #[doc(inline)]
 pub use sys::{accept_unpaced, boot_id, mount_id, stop_listening, terminate_with_parent};
 

@@ -59,6 +59,14 @@ impl Reserve {
         Loan { reserve: self, bytes_len }
     }
 
+    /// Frees `bytes_len` bytes, unless that would leave less than `kept_bytes_min`.
+    pub fn lend_part(&self, bytes_len: u64, kept_bytes_min: u64) -> Option<Loan<'_>> {
+        let held = self.bytes_len();
+        let kept = held.checked_sub(bytes_len).filter(|kept| *kept >= kept_bytes_min)?;
+        self.shrink_to(kept);
+        Some(Loan { reserve: self, bytes_len: held })
+    }
+
     /// Runs `write`, which needs about `bytes_len` bytes. While it fails on a full disk, frees that
     /// much and runs it again. Any more would be taken by the writers that have filled the disk.
     pub fn cover<T>(

@@ -173,6 +173,27 @@ fn local_cluster_starts_on_a_full_disk() {
 }
 
 #[test]
+#[cfg_attr(feature = "portable", ignore = "needs Linux's own calls")]
+fn trim_frees_the_active_segment_on_a_full_disk() {
+    let Some(disk) = SmallDisk::mount(40) else { return };
+    let data = disk.data_dir();
+    let node = Node::open(&data, &KEEP_RECORDS);
+    ok(&node, &["topic", "create", "t"], b"");
+    // An idempotent producer, so that the roll has a snapshot to write.
+    let records = format!("{:0900}\n", 0).repeat(10_000);
+    ok(&node, &["produce", "t", "-X", "compression.type=none"], records.as_bytes());
+
+    disk.fill();
+    ok(&node, &["topic", "trim", "t", "-o", "end", "-y"], b"");
+    let segment = data.join("t-0/00000000000000000000.log");
+    until("the trimmed segment is deleted", TEST_TIMEOUT, || {
+        // Takes the space that the node frees in other ways.
+        disk.fill();
+        (!segment.exists()).then_some(())
+    });
+}
+
+#[test]
 fn write_gets_the_space_that_other_partitions_have_preallocated() {
     const PARTITIONS_COUNT: i32 = 40;
     let Some(disk) = SmallDisk::mount(128) else { return };

@@ -7,6 +7,7 @@ use crate::broker::log::LogError;
 use crate::broker::partition::{CompactionTrigger, Holdback};
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::notices::FileOperation;
+use crate::os::is_disk_full;
 use crate::types::{Clock, Offset, TopicPartition};
 
 use super::{Partition, Partitions};
@@ -103,7 +104,14 @@ impl Partitions {
         clock: &dyn Clock,
         retention: bool,
     ) -> Option<Offset> {
-        let due = partition.housekeeping(clock.wall(), retention);
+        let mut due = partition.housekeeping(clock.wall(), retention);
+        // Deleting the active segment needs a roll, and a roll needs space. The loan ends after the
+        // deletion, which frees that space again.
+        let needs_space = matches!(&due, Err(LogError::Io { source, .. }) if is_disk_full(source));
+        let loan = if needs_space { self.lend_for_roll() } else { None };
+        if loan.is_some() {
+            due = partition.housekeeping(clock.wall(), retention);
+        }
         if let Some(why) = partition.with_log(|log| log.poison().map(str::to_owned)).flatten() {
             self.shared.faults.poisoned(partition.tp(), why);
             self.shared.dir.distrust();

@@ -1,6 +1,6 @@
 //! Sizes the disk space that the node holds back, so that it can start and stop on a full disk.
 
-use crate::os::disk_space;
+use crate::os::{Loan, disk_space};
 
 use super::Partitions;
 
@@ -11,8 +11,17 @@ const BASE_BYTES: u64 = 2 << 20;
 const REPLICA_BYTES: u64 = 24 << 10;
 /// The reserve takes at most one part in this many of the disk.
 const DISK_PARTS: u64 = 32;
+/// For the producer snapshot, the indexes and the manifest that a roll writes.
+const ROLL_BYTES: u64 = 128 << 10;
+/// Rolls leave this much for the metadata log, because other writers may take what is lent.
+const KEPT_BYTES_MIN: u64 = 512 << 10;
 
 impl Partitions {
+    /// Frees the space for one roll until the loan is dropped, if the reserve can spare it.
+    pub(super) fn lend_for_roll(&self) -> Option<Loan<'_>> {
+        self.shared.dir.reserve().lend_part(ROLL_BYTES, KEPT_BYTES_MIN)
+    }
+
     /// Adjusts the reserve to the number of replicas, and replaces what a full disk has used up.
     pub(super) fn resize_reserve(&self) {
         let dir = &self.shared.dir;
