@@ -4318,7 +4318,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__consume)
-            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --keep-group-configs --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --where --key --partitioner --grep --sample --deserializer --on-error --proto-path --registry --format --json-lines --output --exact-cells --jq --value --key-delimiter --delimiter --null --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --exec-timeout --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --keep-group-configs --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --where --key --partitioner --grep --sample --deserializer --on-error --proto-path --registry --format --json-lines --output --exact-cells --jq --value --key-delimiter --delimiter --null --isolation --control --raw --timeout --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4369,6 +4369,10 @@ _klog() {
                     return 0
                     ;;
                 -j)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --exec-timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -7330,7 +7334,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__apply)
-            opts="-f -y -b -X -F -q -v -h --file --prune --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-f -y -b -X -F -q -v -h --file --prune --check --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -7341,6 +7345,10 @@ _klog() {
                     return 0
                     ;;
                 -f)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --prune)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

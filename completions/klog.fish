@@ -173,6 +173,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l instance-id -d 'Jo
 complete -c klog -n "__fish_klog_using_subcommand consume" -l share -d 'Join this share group and acknowledge records' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l exec -d 'With -g or --share, run COMMAND for each record' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s j -l jobs -d 'Run up to N commands at a time [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l exec-timeout -d 'Kill a command after this time [default: no limit]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l retry-delay -d 'Wait after a failed command [default: 200ms]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l retries -d 'With -g, retry a command N times [default: 3]' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l dead-letter -d 'With -g, move records that keep failing to TOPIC' -r
@@ -444,6 +445,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s f -l file -d 'YAML file (- for stdin)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l prune -d 'Delete topics and configs that are not in the file' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -451,7 +453,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l prune -d 'Delete topics and configs that are not in the file'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l check -d 'Only show the differences, and exit with 1 if there are any'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l json -d 'Print results and errors as JSON'
