@@ -24,7 +24,7 @@ const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
     (PlantedBug::CommitConfirmedEarly, Invariant::CommittedState, 0),
     (PlantedBug::UncommittedLogServed, Invariant::Atomicity, 67),
     (PlantedBug::TrimNotStored, Invariant::Trim, 52),
-    (PlantedBug::AcknowledgedBeforeSync, Invariant::CommittedReads, 57),
+    (PlantedBug::AcknowledgedBeforeSync, Invariant::CommittedReads, 69),
     (PlantedBug::JournalRetiredEarly, Invariant::CommittedReads, 120),
 ];
 /// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
