@@ -17,6 +17,7 @@ mod calls;
 mod native;
 #[cfg(target_os = "macos")]
 #[path = "macos.rs"]
+#[allow(missing_docs)] // linux.rs has them
 mod native;
 mod uptime;
 #[cfg(not(any(target_os = "linux", target_os = "macos")))]
