@@ -858,10 +858,9 @@ fn hints_refer_to_the_selected_cluster() {
     sandbox
         .cluster("start --name stage 1")
         .assert_failure(1, &["run: klog cluster up --name stage\n"]);
-    fs::write(sandbox.path("none.yaml"), "topics: {}").unwrap();
-    let apply =
-        format!("topic apply -b 127.0.0.1:1 --prune -f {}", sandbox.path("none.yaml").display());
-    sandbox.run(&apply).assert_failure(2, &["klog topic delete -b 127.0.0.1:1 -r"]);
+    sandbox
+        .run("topic replicas -b 127.0.0.1:1 -r 2")
+        .assert_failure(2, &["klog topic replicas -b 127.0.0.1:1 TOPIC"]);
     assert!(
         !sandbox
             .cluster("up -d stage -n 1 --port auto --set log.retention.hours=-1")
