@@ -453,7 +453,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l check -d 'Only show the differences, and exit with 1 if there are any'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l check -d 'Only show the differences; exit with 1 if any exist'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l json -d 'Print results and errors as JSON'

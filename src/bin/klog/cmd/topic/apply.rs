@@ -87,7 +87,7 @@ struct ApplyArgs {
     /// topic is deleted if another change failed.
     #[arg(long, value_name = "REGEX", num_args = 0..=1)]
     prune: Option<Vec<String>>,
-    /// Only show the differences, and exit with 1 if there are any
+    /// Only show the differences; exit with 1 if any exist
     #[arg(long)]
     check: bool,
     #[command(flatten)]
