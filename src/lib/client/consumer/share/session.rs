@@ -272,7 +272,7 @@ impl Session {
                 }
                 events.extend(locks.unconfirmed(count, &error));
             } else if self.in_flight == Some(InFlight::Renew) {
-                locks.confirm_renewal(self.sent_at.unwrap_or(now));
+                locks.confirm_renewal(self.sent_at.unwrap_or(now), self.lock_timeout);
             }
         }
         self.complete(now, response.acquisition_lock_timeout_ms);
@@ -337,9 +337,13 @@ impl Locks {
         })
     }
 
-    fn confirm_renewal(&mut self, sent_at: Instant) {
+    /// An expired lock stays expired, because the broker also confirms the renewal of a record
+    /// that another member has finished.
+    fn confirm_renewal(&mut self, sent_at: Instant, lock_timeout: Duration) {
         for offset in &self.renewable {
-            if let Some(lock) = self.held.get_mut(offset) {
+            if let Some(lock) = self.held.get_mut(offset)
+                && sent_at < lock.since + lock_timeout
+            {
                 lock.since = sent_at;
             }
         }

@@ -222,6 +222,20 @@ fn locks_are_renewed_until_that_fails() {
 }
 
 #[test]
+fn late_renewal_does_not_revive_an_expired_lock() {
+    let mut script = Script::new(1, 0);
+    let deliveries = script.acquire_two();
+    for (request, seconds, is_locked) in
+        [("0@1 renew 0-1[4]", 29, true), ("0@2 renew 0-1[4]", 31, false)]
+    {
+        script.now += Duration::from_secs(seconds);
+        script.expect(&[request]);
+        script.acknowledged(ErrorCode::None);
+        assert_eq!(script.state.is_locked(&deliveries[0], script.now), is_locked);
+    }
+}
+
+#[test]
 fn deliveries_of_a_lost_session_are_reported_and_cannot_be_acknowledged() {
     let mut script = Script::new(1, 0);
     let old = script.acquire_two();
