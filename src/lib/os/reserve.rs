@@ -9,7 +9,7 @@ use super::sys::{self, FileLength};
 use super::{disk_space, is_disk_full, is_unsupported};
 use crate::host;
 
-/// What a write may need beyond its own bytes, for partly used blocks and for metadata.
+/// The extra space that a write may need for partly used blocks and for metadata.
 const OVERHEAD_BYTES: u64 = 16 << 10;
 /// Space is taken back to this precision.
 const BLOCK_BYTES: u64 = 4096;
@@ -68,7 +68,7 @@ impl Reserve {
     }
 
     /// Runs `write`, which needs about `bytes_len` bytes. While it fails on a full disk, frees that
-    /// much and runs it again. Any more would be taken by the writers that have filled the disk.
+    /// much and runs it again. It frees no more, because other writers would take the rest.
     pub fn cover<T>(
         &self,
         bytes_len: usize,

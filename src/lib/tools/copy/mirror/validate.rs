@@ -15,11 +15,11 @@ use crate::tools::copy::target;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::TopicName;
 
-/// What decides the result of a validation: the source's replication factor and, in a dry run, the
-/// partition count and the configs.
+/// The inputs of a validation: the source's replication factor and, in a dry run, the partition
+/// count and the configs.
 type Shape = (i16, Option<(Option<i32>, Configs)>);
 
-/// What is known about the topics that the target does not list.
+/// Validation results for the topics that the target does not list.
 pub(super) struct Validation {
     /// The topics that do not exist, and whose names the client may use.
     absent: BTreeSet<TopicName>,
