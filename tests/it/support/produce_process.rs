@@ -10,11 +10,13 @@ use super::wait::{TEST_TIMEOUT, until};
 /// Starts a producer that has written two records in a transaction, which stays open until its
 /// stdin is closed.
 pub fn open_transaction(node: &Node, topic: &str, id: &str) -> (Child, ChildStdin) {
-    let ((child, mut stdin), written) =
-        (spawn_producer(node, &[topic, "--txn", id]), read_uncommitted(node, topic) + "a\nb\n");
+    // A topic's partitions are printed in any order, so only the number of records is certain.
+    let records_count = || read_uncommitted(node, topic).lines().count();
+    let expected = records_count() + 2;
+    let (child, mut stdin) = spawn_producer(node, &[topic, "--txn", id]);
     stdin.write_all(b"a\nb\n").unwrap();
     until("what was written is in the log", TEST_TIMEOUT, || {
-        (read_uncommitted(node, topic) == written).then_some(())
+        (records_count() == expected).then_some(())
     });
     (child, stdin)
 }
