@@ -1,7 +1,6 @@
 //! Prints data to stdout and diagnostics to stderr, as text or JSON, and asks for confirmation.
 
 pub mod keys;
-mod outage;
 mod progress;
 pub mod report;
 mod table;
@@ -12,8 +11,9 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
-use klog::internal::tools::Reporter;
+use klog::internal::tools::{Reporter, Status};
 use klog::internal::types::visible;
 use nix::sys::termios::{FlushArg, tcflush};
 use nix::unistd::{getpgrp, tcgetpgrp};
@@ -27,6 +27,9 @@ use self::report::Row;
 use self::table::Layout;
 use crate::error::hints::HintContext;
 use crate::error::{Code, Failure, SilentExit, classify, is_broken_pipe};
+
+/// What this process has done. It is process-wide, as stderr is.
+pub static STATUS: LazyLock<Status> = LazyLock::new(Status::default);
 
 const SHORTENED_IDS: &str = "ids are shortened to fit; --json or a pipe shows them in full";
 
@@ -285,6 +288,10 @@ impl Reporter for Output {
 
     fn debug(&self, message: &str) {
         Output::debug(self, message);
+    }
+
+    fn status(&self) -> Option<&Status> {
+        Some(&STATUS)
     }
 }
 

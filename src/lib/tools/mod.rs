@@ -15,8 +15,12 @@ pub mod offset_map;
 pub mod offsets;
 pub mod read;
 mod reporter;
+mod status;
+pub mod write;
 
 pub use crate::records::{ToolError, ToolErrorKind};
-pub use cancellation::CancellationToken;
+pub use cancellation::{CancellationToken, Ready};
 pub use endpoint::Endpoint;
 pub use reporter::Reporter;
+pub(crate) use reporter::Silent;
+pub use status::{Metric, Side, Status};

@@ -23,7 +23,7 @@ use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Report, Row, count_of, format_size};
 use crate::output::{Output, Unit};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::{self, CommandProperties, Session};
 
 #[derive(clap::Args)]
@@ -239,11 +239,11 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
         None => topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect(),
     };
     let start = mirror.start_offsets(&topics, &BTreeSet::new())?;
-    let mut shutdown = Shutdown::install(out)?;
+    let shutdown = signals::install(out)?;
     let mut progress =
         out.progress("mirrored", (!follows).then_some(u64::try_from(start.total)?), Unit::Records);
-    let summary = mirror
-        .run(&topics, start, reselect, &mut shutdown.token, |records| progress.set(records))?;
+    let summary =
+        mirror.run(&topics, start, reselect, &shutdown, |records| progress.set(records))?;
     progress.clear();
     print_summary(summary, out)
 }

@@ -2,7 +2,6 @@
 //! shutdown, and the second exits at once.
 
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -18,7 +17,6 @@ use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use signal_hook::low_level::emulate_default_handler;
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::watch;
 
 use crate::output::Output;
 
@@ -93,77 +91,35 @@ pub fn runtime(builder: &mut Builder) -> anyhow::Result<Runtime> {
         .context("cannot start the async runtime")
 }
 
-/// Reports whether a signal has requested a shutdown.
-#[derive(Clone, Debug)]
-pub struct Shutdown {
-    pub token: CancellationToken,
+/// Installs the signal handlers. The first signal cancels the token.
+pub fn install(out: Output) -> io::Result<CancellationToken> {
+    install_with(out, || {})
 }
 
-/// A [`Shutdown`] for a thread that waits on a file descriptor instead of a future.
-#[derive(Debug)]
-pub struct ShutdownFd {
-    shutdown: Shutdown,
-    /// Becomes readable when a shutdown is requested.
-    wakeup: OwnedFd,
-}
-
-impl Shutdown {
-    /// Installs the signal handlers.
-    pub fn install(out: Output) -> io::Result<Shutdown> {
-        Shutdown::install_with(out, || {})
-    }
-
-    /// Like [`Shutdown::install`], but the result can be polled together with a file descriptor.
-    pub fn install_fd(out: Output) -> io::Result<ShutdownFd> {
-        let (wakeup, writer) = rustix::pipe::pipe()?;
-        let shutdown = Shutdown::install_with(out, move || {
-            let _ = rustix::io::write(&writer, b"!");
-        })?;
-        Ok(ShutdownFd { shutdown, wakeup })
-    }
-
-    /// Like [`Shutdown::install`], and calls `on_first` on another thread at the first signal.
-    pub fn install_with(
-        out: Output,
-        on_first: impl FnOnce() + Send + 'static,
-    ) -> io::Result<Shutdown> {
-        // Signals get a dedicated thread, because any other thread may be blocked in a write to a
-        // full pipe, or waiting for one that is.
-        let runtime = Builder::new_current_thread().enable_all().build()?;
-        let mut signals = {
-            let _guard = runtime.enter();
-            listen()?
-        };
-        let is_pending = signals.received_flag()?;
-        let (sender, requested) = watch::channel(false);
-        std::thread::Builder::new().spawn(move || {
-            block_in_this_thread();
-            runtime.block_on(signals.next());
-            sender.send_replace(true);
-            on_first();
-            let end = runtime.block_on(second_signal(&mut signals, out));
-            reraise_ctrl_c();
-            std::process::exit(end.code().into());
-        })?;
-        Ok(Shutdown { token: CancellationToken::new(requested, is_pending) })
-    }
-
-    pub fn is_requested(&self) -> bool {
-        self.token.is_cancelled()
-    }
-
-    /// Waits until a shutdown is requested.
-    pub async fn wait(&mut self) {
-        self.token.cancelled().await;
-    }
-
-    /// Runs `work` to completion, or drops it and returns `None` if a shutdown is requested first.
-    pub async fn run_until_requested<T>(mut self, work: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            result = work => Some(result),
-            () = self.wait() => None,
-        }
-    }
+/// Like [`install`], and calls `on_first` on another thread at the first signal.
+pub fn install_with(
+    out: Output,
+    on_first: impl FnOnce() + Send + 'static,
+) -> io::Result<CancellationToken> {
+    // Signals get a dedicated thread, because any other thread may be blocked in a write to a full
+    // pipe, or waiting for one that is.
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let mut signals = {
+        let _guard = runtime.enter();
+        listen()?
+    };
+    let token = CancellationToken::new(signals.received_flag()?)?;
+    let cancelled = token.clone();
+    std::thread::Builder::new().spawn(move || {
+        block_in_this_thread();
+        runtime.block_on(signals.next());
+        cancelled.cancel();
+        on_first();
+        let end = runtime.block_on(second_signal(&mut signals, out));
+        reraise_ctrl_c();
+        std::process::exit(end.code().into());
+    })?;
+    Ok(token)
 }
 
 /// Waits for the signal that forces an exit, and tells the user about that option. A graceful
@@ -182,43 +138,4 @@ async fn second_signal(signals: &mut ShutdownSignals, out: Output) -> ShutdownSi
     // Print from another thread, because stderr may be blocked too.
     let _ = std::thread::Builder::new().spawn(move || out.info(SLOW_SHUTDOWN_MESSAGE));
     next().await
-}
-
-/// The event that ended [`ShutdownFd::wait_for`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ready {
-    /// The input is readable or at its end.
-    Input,
-    TimedOut,
-    Shutdown,
-}
-
-impl ShutdownFd {
-    pub fn is_requested(&self) -> bool {
-        self.shutdown.is_requested()
-    }
-
-    /// See [`Shutdown::run_until_requested`].
-    pub async fn run_until_requested<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        self.shutdown.clone().run_until_requested(work).await
-    }
-
-    /// Waits for input, a shutdown request or the timeout. Without `wait_ms`, there is no timeout.
-    pub fn wait_for(
-        &self,
-        input: Option<BorrowedFd<'_>>,
-        wait_ms: Option<u64>,
-    ) -> io::Result<Ready> {
-        let files: Vec<_> = [self.wakeup.as_fd()].into_iter().chain(input).collect();
-        match sys::wait_readable(&files, wait_ms.map(Duration::from_millis)) {
-            Ok(Some(0)) => Ok(Ready::Shutdown),
-            Ok(Some(_)) => Ok(Ready::Input),
-            Ok(None) => Ok(Ready::TimedOut),
-            // A signal interrupted the poll. The signal thread is about to write to the pipe.
-            Err(rustix::io::Errno::INTR) => {
-                Ok(if self.is_requested() { Ready::Shutdown } else { Ready::TimedOut })
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
 }

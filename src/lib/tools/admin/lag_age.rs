@@ -11,7 +11,7 @@ use super::groups::GroupState;
 use super::lag::{LagSnapshot, TotalLag};
 use crate::client::{Client, ClientError, CommittedOffset, Consumer, Isolation};
 use crate::records::time::now_ms;
-use crate::tools::Reporter;
+use crate::tools::Silent;
 use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::types::{Offset, TopicPartition};
 
@@ -167,13 +167,4 @@ pub fn format_age(age_ms: u64) -> String {
         3600..86_400 => format!("{}h{}m", seconds / 3600, seconds / 60 % 60),
         86_400.. => format!("{}d{}h", seconds / 86_400, seconds / 3600 % 24),
     }
-}
-
-/// A truncation only makes an age unknown, which needs no warning.
-struct Silent;
-
-impl Reporter for Silent {
-    fn warn(&self, _: &str) {}
-    fn info(&self, _: &str) {}
-    fn debug(&self, _: &str) {}
 }

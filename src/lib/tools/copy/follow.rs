@@ -26,7 +26,7 @@ impl<'a> CopyPlan<'a> {
         &mut self,
         copier: &mut Copier<'a>,
         mut transform: Option<&mut (dyn Transform + '_)>,
-        cancellation: &mut CancellationToken,
+        cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<(CopyOutcome, Option<ToolError>), ToolError> {
         let mut incomplete = None;
@@ -55,7 +55,7 @@ impl<'a> CopyPlan<'a> {
         &mut self,
         copier: &mut Copier<'a>,
         transform: Option<&mut (dyn Transform + '_)>,
-        cancellation: &mut CancellationToken,
+        cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
         let until = self.params.follows.then(|| Instant::now() + DISCOVERY_INTERVAL);
@@ -111,7 +111,7 @@ impl<'a> CopyPlan<'a> {
         &mut self,
         copier: &mut Copier<'a>,
         mut error: ToolError,
-        cancellation: &mut CancellationToken,
+        cancellation: &CancellationToken,
     ) -> Result<(), ToolError> {
         let (Some(store), true) = (&copier.checkpoint_store, self.params.follows) else {
             return Err(error);

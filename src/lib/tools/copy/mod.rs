@@ -274,7 +274,7 @@ impl<'a> Copier<'a> {
     /// `on_progress` receives the number of acknowledged records.
     fn run_until(
         &mut self,
-        cancellation: &mut CancellationToken,
+        cancellation: &CancellationToken,
         until: Option<Instant>,
         mut transform: Option<&mut (dyn Transform + '_)>,
         mut on_progress: impl FnMut(u64),

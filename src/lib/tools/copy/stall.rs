@@ -53,7 +53,7 @@ impl<'a> StallMonitor<'a> {
         };
 
         let cancelled = async {
-            let Some(mut cancellation) = self.cancellation.clone() else {
+            let Some(cancellation) = self.cancellation.clone() else {
                 return std::future::pending().await;
             };
             cancellation.cancelled().await;

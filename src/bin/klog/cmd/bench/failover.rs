@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use klog::client::{Consumer, NewRecord, NewTopic, PartitionInfo, Position, Producer, TopicWriter};
 use klog::cluster::{Cluster, ClusterError, Home, TemporaryCluster};
 use klog::internal::cluster::named_by_environment;
+use klog::internal::tools::CancellationToken;
 use klog::types::{BrokerId, TopicName};
 use serde::Serialize;
 
@@ -20,7 +21,7 @@ use crate::command::{Names, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::{self, Session};
 
 const REPLICAS: usize = 3;
@@ -84,7 +85,7 @@ struct FailoverBench {
     home: Home,
     session: Session,
     topic: TopicName,
-    shutdown: Shutdown,
+    shutdown: CancellationToken,
     /// Set for a temporary cluster. It is the last field, so that it is dropped after the session.
     temporary: Option<TemporaryCluster>,
 }
@@ -187,7 +188,7 @@ impl FailoverBench {
             &state.brokers(),
             "the cluster",
         )?)?;
-        let shutdown = Shutdown::install(out)?;
+        let shutdown = signals::install(out)?;
         let topic = NewTopic {
             name: format!("klog-failover-{}", std::process::id()),
             partitions: Some(1),
@@ -349,9 +350,9 @@ impl FailoverBench {
             self.session.block_on(
                 self.shutdown
                     .clone()
-                    .run_until_requested(async { tokio::time::sleep(POLL_INTERVAL).await }),
+                    .run_until_cancelled(async { tokio::time::sleep(POLL_INTERVAL).await }),
             );
-            if self.shutdown.is_requested() {
+            if self.shutdown.is_cancelled() {
                 return Err(Failure::interrupted(super::INTERRUPTED).into());
             }
         }

@@ -14,6 +14,7 @@ use klog::client::{
     ClientError, Consumer, DeliveryReport, Event, NewRecord, NewTopic, Position, Producer,
     PushError, TopicWriter,
 };
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::offsets::NO_LEADER_TIMEOUT;
 use klog::internal::types::limits;
 use klog::types::{TopicName, TopicPartition};
@@ -24,7 +25,7 @@ use crate::context::Context;
 use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::report::count_of;
 use crate::output::{Output, Unit};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::{self, CommandProperties, Session};
 pub use command::command;
 use command::{ConsumeArgs, LatencyArgs, ProduceArgs, TopicArgs};
@@ -54,7 +55,7 @@ struct Bench {
     session: Session,
     topic: TopicName,
     is_temporary: bool,
-    shutdown: Shutdown,
+    shutdown: CancellationToken,
 }
 
 /// The delivery results, updated by the producer's callback.
@@ -147,7 +148,7 @@ impl Bench {
         }
 
         let session = Session::open_parallel(config)?;
-        let shutdown = Shutdown::install(ctx.out)?;
+        let shutdown = signals::install(ctx.out)?;
         if let Some(topic) = named {
             session.block_on(session.client.refresh_topic(&topic, false))?;
             return Ok(Bench { session, topic, is_temporary: false, shutdown });
@@ -196,7 +197,7 @@ impl Bench {
         measure: impl FnOnce(&mut Bench) -> anyhow::Result<Measurement>,
     ) -> anyhow::Result<()> {
         let result = measure(&mut self);
-        let is_interrupted = self.shutdown.is_requested();
+        let is_interrupted = self.shutdown.is_cancelled();
         if self.is_temporary {
             delete_topic(&self.session, &self.topic);
         }
@@ -214,7 +215,7 @@ impl Bench {
         let mut progress = out.progress("produced", Some(workload.count), Unit::Records);
         let mut pushed = 0;
         let pace_start = Instant::now();
-        while pushed < workload.count && !self.shutdown.is_requested() {
+        while pushed < workload.count && !self.shutdown.is_cancelled() {
             let due = workload.due(pace_start, pushed);
             if let Some(due) = due {
                 self.pace(due, || producer.send_now());
@@ -254,12 +255,12 @@ impl Bench {
     ) -> Result<(), PushError> {
         loop {
             match writer.push(&NewRecord { value: Some(value), ..NewRecord::default() }, tag) {
-                Err(PushError::Full { .. }) if self.shutdown.is_requested() => return Ok(()),
+                Err(PushError::Full { .. }) if self.shutdown.is_cancelled() => return Ok(()),
                 Err(PushError::Full { bytes_len }) => {
                     _ = self.session.block_on(
                         self.shutdown
                             .clone()
-                            .run_until_requested(producer.wait_for_capacity(bytes_len)),
+                            .run_until_cancelled(producer.wait_for_capacity(bytes_len)),
                     )
                 }
                 pushed => return pushed.map(drop),
@@ -276,7 +277,7 @@ impl Bench {
     ) -> Result<DeliveryStats, ClientError> {
         let shutdown = &mut self.shutdown;
         let timeout = async {
-            shutdown.wait().await;
+            shutdown.cancelled().await;
             tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
         };
         self.session.block_on(async {
@@ -300,7 +301,7 @@ impl Bench {
             self.session.block_on(
                 self.shutdown
                     .clone()
-                    .run_until_requested(async { tokio::time::sleep_until(due.into()).await }),
+                    .run_until_cancelled(async { tokio::time::sleep_until(due.into()).await }),
             );
         }
     }
@@ -347,7 +348,7 @@ impl Bench {
         let mut last_record = Instant::now();
         while records < workload.count
             && !ends.are_reached(&consumer)
-            && !self.shutdown.is_requested()
+            && !self.shutdown.is_cancelled()
         {
             if let Some(event) = self.session.block_on(consumer.poll(Duration::from_millis(200)))? {
                 last_record = Instant::now();
@@ -372,7 +373,7 @@ impl Bench {
         }
         progress.clear();
 
-        if records == 0 && !self.shutdown.is_requested() {
+        if records == 0 && !self.shutdown.is_cancelled() {
             return Err(Failure::failed(
                 Code::NoRecords,
                 format!("topic '{}' has no records", self.topic),
@@ -398,7 +399,7 @@ impl Bench {
         self.session.block_on(consumer.assign(&positions))?;
         // The consumer would miss records that are produced before it has resolved its start
         // offsets.
-        while tps.iter().any(|tp| consumer.position(tp).is_none()) && !self.shutdown.is_requested()
+        while tps.iter().any(|tp| consumer.position(tp).is_none()) && !self.shutdown.is_cancelled()
         {
             if let Some(event) = self.session.block_on(consumer.poll(Duration::from_millis(5)))? {
                 for_each_value(event, |_| ControlFlow::Continue(()))?;
@@ -422,7 +423,7 @@ impl Bench {
         // The id distinguishes this run's records from those of other producers.
         let run_id = fastrand::u64(..).to_be_bytes();
         let pace_start = Instant::now();
-        while received + lock(&stats).failed < workload.count && !self.shutdown.is_requested() {
+        while received + lock(&stats).failed < workload.count && !self.shutdown.is_cancelled() {
             let before = pushed;
             let burst_end = before + BURST_BYTES.div_ceil(workload.size) as u64;
             while pushed < burst_end
@@ -461,7 +462,7 @@ impl Bench {
 
         let stats = self.close(producer, &stats)?;
         progress.clear();
-        let lost = if self.shutdown.is_requested() {
+        let lost = if self.shutdown.is_cancelled() {
             0
         } else {
             workload.count - received.min(workload.count)

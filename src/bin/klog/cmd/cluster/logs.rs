@@ -17,7 +17,7 @@ use super::{ClusterArgs, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::{Output, is_peer_closed};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -142,7 +142,7 @@ async fn follow(
     mut logs: Vec<LogFile>,
     out: Output,
 ) -> anyhow::Result<()> {
-    let mut shutdown = Shutdown::install(out)?;
+    let shutdown = signals::install(out)?;
     loop {
         // Check this before reading, so that the last lines of a removed cluster are not lost.
         let is_removed = state.owner.is_some() && !home.exists();
@@ -166,7 +166,7 @@ async fn follow(
             return Ok(());
         }
         tokio::select! {
-            () = shutdown.wait() => return Ok(()),
+            () = shutdown.cancelled() => return Ok(()),
             () = tokio::time::sleep(POLL_INTERVAL) => (),
         }
     }

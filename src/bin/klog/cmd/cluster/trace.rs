@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::error::{Failure, SilentExit};
 use crate::output::report::{format_nodes, list_of};
 use crate::output::{Output, is_peer_closed, stdout_error};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 
 /// A line of text shows at most this many names of each kind.
 const NAMES_MAX: usize = 3;
@@ -70,14 +70,14 @@ fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
     filter.filter().map_err(Failure::usage)?;
     filter.check_topic().map_err(Failure::usage)?;
     let home = args.cluster.home(ctx)?;
-    let shutdown = Shutdown::install(out)?;
+    let shutdown = signals::install(out)?;
     runtime()?.block_on(async {
         let mut trace = RequestTrace::attach(&home, &filter, args.all).await?;
         // Programs wait for this line, so -q does not hide it.
         out.warn(format!("tracing {}", format_nodes(trace.nodes())));
         let mut is_complete = true;
         loop {
-            let is_done = shutdown.is_requested() || is_peer_closed(&io::stdout());
+            let is_done = shutdown.is_cancelled() || is_peer_closed(&io::stdout());
             let Some(events) = trace.next(is_done).await else { break };
             for event in events {
                 if matches!(event, TraceEvent::Requests(_, _, 1..)) {

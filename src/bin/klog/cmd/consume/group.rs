@@ -203,7 +203,7 @@ impl Poller<'_, '_> {
         };
         let shutdown = self.sink.shutdown.clone();
         let assigned = self.assigned(partitions, retry_for);
-        shutdown.run_until_requested(assigned).await.unwrap_or(Ok(()))
+        shutdown.run_until_cancelled(assigned).await.unwrap_or(Ok(()))
     }
 
     pub fn on_lost(&mut self, partitions: &BTreeSet<TopicPartition>) {
@@ -220,7 +220,7 @@ impl Poller<'_, '_> {
         };
         let positions = membership.positions(self.consumer, stdout)?;
         let commit = membership.committer.commit_and_wait(self.consumer, positions);
-        let result = shutdown.clone().run_until_requested(commit).await;
+        let result = shutdown.run_until_cancelled(commit).await;
         // After a signal, the final commit covers these partitions. They stay assigned,
         // because there is no further poll.
         let Some(retriable_error) = result.transpose()? else { return Ok(()) };
@@ -265,7 +265,7 @@ impl Poller<'_, '_> {
         let topics: Vec<_> = by_topic.keys().cloned().collect();
         let request = self.consumer.client().metadata(Topics::Named(&topics));
         let cluster =
-            self.sink.shutdown.clone().run_until_requested(request).await.ok_or(Interrupted)??;
+            self.sink.shutdown.run_until_cancelled(request).await.ok_or(Interrupted)??;
         for (topic, tp) in by_topic {
             if !cluster.topics.contains_key(&topic) {
                 self.fail(&tp, ClientError::UnknownTopic { topic })?;

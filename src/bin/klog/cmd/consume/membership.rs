@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, Consumer};
 use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::CancellationToken;
 use klog::types::{Offset, TopicPartition};
 
 use super::committer::Committer;
@@ -17,7 +18,6 @@ use super::stdout::TrackedStdout;
 use super::timeouts::POLL_TIMEOUT;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
-use crate::process::signals::Shutdown;
 use crate::session::Session;
 
 /// How long the final commit is retried.
@@ -104,7 +104,7 @@ impl Membership {
         &mut self,
         consumer: &Consumer,
         stdout: &mut TrackedStdout,
-        shutdown: &Shutdown,
+        shutdown: &CancellationToken,
         end: RunEnd,
         records_count: u64,
     ) -> anyhow::Result<()> {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, Consumer, ErrorCode, Event, Fetched};
 use klog::internal::tools::offsets::{self, NO_LEADER_TIMEOUT};
+use klog::internal::tools::{Reporter as _, Side};
 use klog::types::{Offset, TopicId, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -128,12 +129,12 @@ impl<'p, 'a> Poller<'p, 'a> {
         // still gets large writes.
         let mut is_idle = false;
         let mut count_reached = false;
-        while !self.sink.shutdown.is_requested() && !count_reached && !self.plan.is_done() {
+        while !self.sink.shutdown.is_cancelled() && !count_reached && !self.plan.is_done() {
             let wait = if is_idle { POLL_TIMEOUT } else { Duration::ZERO };
             let poll_started = Instant::now();
             let event = tokio::select! {
                 event = self.consumer.poll(wait) => event?,
-                () = self.sink.shutdown.wait() => break,
+                () = self.sink.shutdown.cancelled() => break,
             };
             if let Some(merge) = &mut self.merge {
                 merge.add_wait_time(poll_started.elapsed());
@@ -246,8 +247,8 @@ impl<'p, 'a> Poller<'p, 'a> {
         let can_fetch = |tp: &TopicPartition| !self.consumer.waits_for_leader(tp);
         match unreachable {
             _ if self.plan.has_end() => (),
-            Some(error) => self.sink.out.outage(&error, format!("{error}; waiting for a broker")),
-            None if self.plan.open().iter().any(can_fetch) => self.sink.out.end_outage(),
+            Some(error) => self.sink.out.outage(Side::Source, &error, "waiting for a broker"),
+            None if self.plan.open().iter().any(can_fetch) => self.sink.out.recovered(Side::Source),
             None => (),
         }
     }

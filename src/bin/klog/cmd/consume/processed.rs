@@ -5,10 +5,11 @@
 
 use std::time::{Duration, Instant};
 
+use klog::internal::tools::CancellationToken;
+
 use super::exec::delivery::{SIGNAL_GRACE, is_terminated};
 use super::pipeline::{Activity, PipelineStatus};
 use super::stdout::TrackedStdout;
-use crate::process::signals::Shutdown;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 /// How long stages that will not see the end of their input get to fail on what they have.
@@ -51,7 +52,7 @@ impl RunEnd {
 pub async fn wait_for_reader(
     stdout: &mut TrackedStdout,
     end: RunEnd,
-    shutdown: &Shutdown,
+    shutdown: &CancellationToken,
     keep_alive: &dyn Fn(),
 ) -> Processed {
     let has_closed_early = end != RunEnd::Complete && stdout.is_reader_closed();
@@ -70,7 +71,7 @@ pub async fn wait_for_reader(
         if activity == Activity::Running {
             last_running = Instant::now();
         }
-        if end != RunEnd::Following || !shutdown.is_requested() {
+        if end != RunEnd::Following || !shutdown.is_cancelled() {
             last_unsignalled = Instant::now();
         }
         if activity == Activity::Ended
@@ -89,10 +90,10 @@ pub async fn wait_for_reader(
     let may_be_stopped = match &status {
         PipelineStatus::Failed(failures) => failures.iter().any(|(_, it)| is_terminated(*it)),
         PipelineStatus::Unknown => may_have_dropped,
-        PipelineStatus::Succeeded => shutdown.is_requested(),
+        PipelineStatus::Succeeded => shutdown.is_cancelled(),
     };
     if end == RunEnd::Following && may_be_stopped {
-        let signal = tokio::time::timeout(SIGNAL_GRACE, shutdown.clone().wait()).await;
+        let signal = tokio::time::timeout(SIGNAL_GRACE, shutdown.cancelled()).await;
         if signal.is_ok() {
             return Processed::AllRead;
         }

@@ -20,7 +20,7 @@ pub async fn next_event(
     while !reader.is_done() {
         let event = tokio::select! {
             event = reader.next(consumer, &sink.out) => event?,
-            () = sink.shutdown.wait() => return Err(Interrupted.into()),
+            () = sink.shutdown.cancelled() => return Err(Interrupted.into()),
         };
         if event.is_some() {
             return Ok(event);

@@ -6,6 +6,7 @@ use std::time::Instant;
 use klog::client::{ClientError, Consumer, Fetched};
 use klog::internal::records::jq::interrupt_long_evaluations;
 use klog::internal::records::record::{HeaderView, RecordView};
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::{Offset, TopicPartition};
@@ -21,7 +22,7 @@ use super::timeouts::POLL_TIMEOUT;
 use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::count_of;
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::Session;
 
 /// Where a mode sends its records. A slow reader can block it, so it also commits and watches for
@@ -36,7 +37,7 @@ pub struct Sink<'a> {
     pub search: SearchProgress,
     /// Set with `-g`.
     pub membership: Option<Membership>,
-    pub shutdown: Shutdown,
+    pub shutdown: CancellationToken,
     pub out: Output,
     /// Whether a part of the result is missing. The errors are already printed.
     is_incomplete: bool,
@@ -74,7 +75,7 @@ impl<'a> Sink<'a> {
             stdout: TrackedStdout::open(mode.group().is_some())?,
             search: SearchProgress::new(total, out),
             membership: Membership::new(session, options, mode),
-            shutdown: Shutdown::install_with(out, interrupt_long_evaluations)?,
+            shutdown: signals::install_with(out, interrupt_long_evaluations)?,
             out,
             is_incomplete,
         };
@@ -178,7 +179,7 @@ impl<'a> Sink<'a> {
                 consumer.keep_alive();
             }
             self.commit_if_due(consumer)?;
-            if self.shutdown.is_requested() {
+            if self.shutdown.is_cancelled() {
                 return Err(Interrupted.into());
             }
             if progress == FlushProgress::Complete {
@@ -230,7 +231,7 @@ impl<'a> Sink<'a> {
         // checked. That is not a success.
         let is_interrupted = result.as_ref().is_err_and(|error| {
             error.is::<Interrupted>()
-                || error::is_broken_pipe(error) && self.shutdown.is_requested()
+                || error::is_broken_pipe(error) && self.shutdown.is_cancelled()
         });
         let result = match (is_interrupted, is_bounded) {
             // Partial output must not be mistaken for complete.

@@ -7,6 +7,7 @@ use klog::client::{GroupKind, GroupMember, Topics};
 use klog::internal::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::internal::tools::admin::lag::LagSnapshot;
 use klog::internal::tools::admin::lag_age::{LagAges, format_age};
+use klog::internal::tools::{Reporter as _, Side};
 
 use serde::Serialize;
 
@@ -230,11 +231,11 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
 fn check_reachable(session: &Session) -> bool {
     match session.block_on(session.client.metadata(Topics::None)) {
         Ok(_) => {
-            session.out.end_outage();
+            session.out.recovered(Side::Source);
             true
         }
         Err(error) => {
-            session.out.outage(&error, format!("{error}; waiting for a broker"));
+            session.out.outage(Side::Source, &error, "waiting for a broker");
             false
         }
     }

@@ -5,8 +5,10 @@ use std::{fs, io};
 
 use klog::client::Header;
 use klog::internal::os::sys::raise_descriptor_limit;
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::copy::progress::ProgressStore;
 use klog::internal::tools::follow::Follower;
+use klog::internal::tools::{Reporter as _, Side};
 
 use super::multiline::{TextFeeder, millis_until};
 use super::options::Options;
@@ -16,7 +18,6 @@ use super::stall::warn_when_stalled;
 use super::tracker::DeliveryTracker;
 use crate::error::{self, Code, Failure};
 use crate::output::stream_metadata;
-use crate::process::signals::ShutdownFd;
 use crate::session::Session;
 
 const FILE_HEADER: &[u8] = b"file";
@@ -37,7 +38,7 @@ pub fn ship(
     options: &Options,
     sink: &mut Sink<'_>,
     tracker: &DeliveryTracker,
-    shutdown: &ShutdownFd,
+    shutdown: &CancellationToken,
     bytes: &mut u64,
 ) -> anyhow::Result<()> {
     let id = options.txn.as_ref().map_or("", |txn| txn.id.as_str());
@@ -72,7 +73,7 @@ struct Shipper<'a> {
     options: &'a Options,
     id: &'a str,
     tracker: &'a DeliveryTracker,
-    shutdown: &'a ShutdownFd,
+    shutdown: &'a CancellationToken,
     feeder: TextFeeder<'a>,
     follower: Follower,
     store: ProgressStore,
@@ -91,7 +92,7 @@ impl Shipper<'_> {
         while let Err(error) = result {
             let recovery = self.tracker.recovery().unwrap_or_else(|| Recovery::of(&error));
             let is_interrupted =
-                self.shutdown.is_requested() && error::classify(&error).code == Code::Interrupted;
+                self.shutdown.is_cancelled() && error::classify(&error).code == Code::Interrupted;
             match recovery {
                 Recovery::Stop if !is_interrupted => return Err(error),
                 Recovery::Stop => sink.discard_transaction(),
@@ -108,7 +109,7 @@ impl Shipper<'_> {
                     self.shutdown.wait_for(None, Some(RETRY_DELAY.as_millis() as u64))?;
                 }
             }
-            if self.shutdown.is_requested() {
+            if self.shutdown.is_cancelled() {
                 return Ok(());
             }
             result = self.resume(sink);
@@ -137,7 +138,7 @@ impl Shipper<'_> {
         self.feeder.bytes = self.committed_bytes;
         let verb = if entries.is_empty() { "starting" } else { "resuming" };
         if self.is_failing {
-            session.out.end_outage();
+            session.out.recovered(Side::Target);
         } else {
             session.out.info_once(format!("{verb} with transactional id '{}'", self.id));
         }
@@ -161,7 +162,7 @@ impl Shipper<'_> {
     fn ship(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
         let mut next_pass_at = Instant::now();
         let mut has_seen_files = false;
-        while !self.shutdown.is_requested() {
+        while !self.shutdown.is_cancelled() {
             sink.wait_for_reader(self.shutdown);
             let has_read = self.send_chunk(sink)?;
             sink.check()?;
@@ -219,7 +220,7 @@ impl Shipper<'_> {
         }
         let shutdown = self.shutdown;
         let timeout = async {
-            shutdown.run_until_requested(std::future::pending::<()>()).await;
+            shutdown.run_until_cancelled(std::future::pending::<()>()).await;
             tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
         };
         self.session.block_on(async {

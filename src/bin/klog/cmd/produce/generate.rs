@@ -11,6 +11,7 @@ use klog::internal::records::record::InputRecord;
 use klog::internal::records::time::now_ms;
 use klog::internal::registry::serdes::{FileSelector, RecordPart, Serializer};
 use klog::internal::schema::{GenerateOptions, Generator, Scalars, Schema, SchemaType};
+use klog::internal::tools::CancellationToken;
 
 use super::encoding::RecordEncoder;
 use super::input::InputStats;
@@ -19,7 +20,6 @@ use super::sink::Sink;
 use super::tracker::DeliveryTracker;
 use crate::error::{Code, Failure};
 use crate::output::{Output, Unit};
-use crate::process::signals::ShutdownFd;
 
 /// With `--seed`, times in values start here, at 2026-01-01, and advance by this much per record.
 const SEEDED_START_MS: i64 = 1_767_225_600_000;
@@ -127,7 +127,7 @@ impl<'a> GeneratedInput<'a> {
         mut self,
         sink: &mut Sink<'_>,
         tracker: &DeliveryTracker,
-        shutdown: &ShutdownFd,
+        shutdown: &CancellationToken,
         stats: &mut InputStats,
         out: Output,
     ) -> anyhow::Result<()> {

@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use klog::internal::records::input::{
     Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser,
 };
+use klog::internal::tools::CancellationToken;
 
 use super::failed_file::{InputProgress, without_leading_line_breaks};
 use super::multiline::TextFeeder;
@@ -20,7 +21,6 @@ use crate::error::{self, Code, Failure};
 use crate::output::report::format_size;
 use crate::output::{self, Output, Progress, Unit};
 use crate::process::parallel::{in_order, threads_count};
-use crate::process::signals::ShutdownFd;
 
 const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store \
      them as Avro, add --value-schema";
@@ -75,7 +75,7 @@ pub fn read_inputs(
     options: &Options,
     sink: &mut Sink<'_>,
     tracker: &DeliveryTracker,
-    shutdown: &ShutdownFd,
+    shutdown: &CancellationToken,
     stats: &mut InputStats,
     out: Output,
 ) -> anyhow::Result<()> {
@@ -95,7 +95,7 @@ pub fn read_inputs(
             stats.is_cut_short = true;
             break;
         }
-        if stats.is_interrupted || shutdown.is_requested() {
+        if stats.is_interrupted || shutdown.is_cancelled() {
             stats.is_interrupted = true;
             stats.is_incomplete = true;
             break;
@@ -110,7 +110,7 @@ pub fn read_inputs(
 fn play(
     replay: &mut Replay,
     sink: &mut Sink<'_>,
-    shutdown: &ShutdownFd,
+    shutdown: &CancellationToken,
     stats: &mut InputStats,
 ) -> anyhow::Result<bool> {
     let played = replay.play(sink, shutdown);
@@ -127,7 +127,7 @@ fn read_once(
     replay: &mut Option<Replay>,
     sink: &mut Sink<'_>,
     tracker: &DeliveryTracker,
-    shutdown: &ShutdownFd,
+    shutdown: &CancellationToken,
     stats: &mut InputStats,
     out: Output,
 ) -> anyhow::Result<()> {
@@ -169,7 +169,7 @@ fn read_once(
         if options.traffic.count == Some(stats.taken) {
             break;
         }
-        if stats.is_interrupted || shutdown.is_requested() {
+        if stats.is_interrupted || shutdown.is_cancelled() {
             stats.is_incomplete |= index + 1 < files.len();
             break;
         }

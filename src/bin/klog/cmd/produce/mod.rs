@@ -32,6 +32,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::Acks;
 use klog::internal::cluster::TrafficEvent;
+use klog::internal::tools::{Reporter as _, Side};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -39,7 +40,7 @@ use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::{count_of, format_size};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::{self, CommandProperties, Session, SessionConfig};
 use command::ProduceArgs;
 pub use command::command;
@@ -96,7 +97,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut sink = Sink::new(&session, &options, encoder, tracker.clone(), stdout.clone(), out)?;
 
     // No input was read before this point, so a signal could terminate the process at once.
-    let shutdown = Shutdown::install_fd(out)?;
+    let shutdown = signals::install(out)?;
 
     let started = Instant::now();
     let mut stats = InputStats::default();
@@ -112,14 +113,14 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
             None => read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out),
         }
     };
-    let is_interrupted = (stats.is_interrupted || shutdown.is_requested())
+    let is_interrupted = (stats.is_interrupted || shutdown.is_cancelled())
         && (stats.is_incomplete || sink.is_open());
     let result = sink.finish_transaction(result, is_interrupted, &shutdown);
     let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
     // Records that were read before an input error are still delivered.
     let result = sink.close().and(result);
     if result.is_ok() && tracker.is_clean() && !is_interrupted {
-        out.end_outage();
+        out.recovered(Side::Target);
     }
 
     if stats.is_incomplete && options.txn.is_none() {

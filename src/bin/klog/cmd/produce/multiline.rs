@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use klog::client::Header;
 use klog::internal::records::input::{InputError, ParseStep, RecordParser};
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::follow::{Flush, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE};
 use memchr::memchr_iter;
 
@@ -13,14 +14,13 @@ use super::sink::Sink;
 use super::source::{FillResult, Source};
 use super::tracker::DeliveryTracker;
 use crate::output::Output;
-use crate::process::signals::ShutdownFd;
 
 /// Parses the records that a [`LineSplitter`] finds, and numbers them.
 pub struct TextFeeder<'a> {
     splitter: &'a LineSplitter,
     parser: RecordParser<'a>,
     tracker: &'a DeliveryTracker,
-    shutdown: &'a ShutdownFd,
+    shutdown: &'a CancellationToken,
     out: Output,
     run: LineRun,
     /// The number of the next line.
@@ -34,7 +34,7 @@ impl<'a> TextFeeder<'a> {
     pub fn new<'s: 'a>(
         sink: &Sink<'s>,
         tracker: &'a DeliveryTracker,
-        shutdown: &'a ShutdownFd,
+        shutdown: &'a CancellationToken,
         records: u64,
         out: Output,
     ) -> TextFeeder<'a> {

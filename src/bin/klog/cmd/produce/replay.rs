@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use klog::internal::records::record::InputRecord;
+use klog::internal::tools::CancellationToken;
 use klog::internal::types::OrderBy as _;
 
 use super::sink::Sink;
 use crate::error::{Code, Failure};
 use crate::output::Output;
-use crate::process::signals::ShutdownFd;
 
 /// How much memory the records that are held back may take.
 const HELD_BYTES_MAX: usize = 256 << 20;
@@ -96,7 +96,11 @@ impl Replay {
     }
 
     /// Sends each record that is held when it is due. Returns whether a signal left some unsent.
-    pub fn play(&mut self, sink: &mut Sink<'_>, shutdown: &ShutdownFd) -> anyhow::Result<bool> {
+    pub fn play(
+        &mut self,
+        sink: &mut Sink<'_>,
+        shutdown: &CancellationToken,
+    ) -> anyhow::Result<bool> {
         let mut held = std::mem::take(&mut self.held);
         self.held_bytes = 0;
         held.order_by_key(|held| (held.due_ms, held.number));

@@ -12,6 +12,7 @@ use klog::internal::records::input::TableSchema;
 use klog::internal::records::output::OutputFormat;
 use klog::internal::records::record::InputRecord;
 use klog::internal::schema::Schema;
+use klog::internal::tools::{CancellationToken, Ready};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
 use super::encoding::RecordEncoder;
@@ -25,7 +26,6 @@ use super::writers::TopicWriters;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
-use crate::process::signals::{Ready, ShutdownFd};
 use crate::session::Session;
 
 /// With `--rate`, a delay up to this long is scheduler jitter. A longer one is a pause in the
@@ -208,7 +208,7 @@ impl<'a> Sink<'a> {
         parsed: &InputRecord<'_>,
         input: &[u8],
         number: u64,
-        shutdown: &ShutdownFd,
+        shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
         self.push_with(parsed, &[], input, number, shutdown)
     }
@@ -220,7 +220,7 @@ impl<'a> Sink<'a> {
         extra: &[Header<'_>],
         input: &[u8],
         number: u64,
-        shutdown: &ShutdownFd,
+        shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
         self.begin()?;
         if let Some(mapper) = &mut self.mapper {
@@ -269,7 +269,7 @@ impl<'a> Sink<'a> {
         extra: &[Header<'_>],
         input: &[u8],
         number: u64,
-        shutdown: &ShutdownFd,
+        shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
         let mut headers = headers_of(self.options, parsed, extra);
         if let Some(encoder) = &self.encoder {
@@ -320,7 +320,7 @@ impl<'a> Sink<'a> {
             match writer.push(&record, tag) {
                 Err(PushError::Full { bytes_len }) if self.options.txn.is_some() => {
                     let capacity = self.producer.wait_for_capacity(bytes_len);
-                    let waited = self.session.block_on(shutdown.run_until_requested(capacity));
+                    let waited = self.session.block_on(shutdown.run_until_cancelled(capacity));
                     waited.ok_or_else(interrupted_in_flight)?;
                 }
                 // Outside a transaction, a record that was read is delivered even after a signal.
@@ -394,10 +394,10 @@ impl<'a> Sink<'a> {
         .then_some(CHECK_AFTER_MS)
     }
 
-    fn commit(&mut self, shutdown: &ShutdownFd) -> anyhow::Result<()> {
+    fn commit(&mut self, shutdown: &CancellationToken) -> anyhow::Result<()> {
         self.check()?;
         // Reading a file is quick, so this is the wait that a user is likely to interrupt.
-        let flushed = self.session.block_on(shutdown.run_until_requested(self.producer.flush()));
+        let flushed = self.session.block_on(shutdown.run_until_cancelled(self.producer.flush()));
         flushed.ok_or_else(interrupted_in_flight)??;
         self.commit_flushed()
     }
@@ -418,7 +418,7 @@ impl<'a> Sink<'a> {
         &mut self,
         input_result: anyhow::Result<()>,
         is_interrupted: bool,
-        shutdown: &ShutdownFd,
+        shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
         let Some(txn) = &self.options.txn else { return input_result };
         let result = if input_result.is_err() {
@@ -494,7 +494,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Flushes the outputs, and blocks while the reader of stdout is far behind.
-    pub fn wait_for_reader(&mut self, shutdown: &ShutdownFd) {
+    pub fn wait_for_reader(&mut self, shutdown: &CancellationToken) {
         self.flush_outputs();
         if let Some(stdout) = &self.stdout {
             stdout.wait_for_reader(shutdown, || self.producer.send_now());
@@ -523,27 +523,27 @@ impl<'a> Sink<'a> {
     }
 
     /// Waits until the next record may be sent. Returns whether a shutdown was requested.
-    pub fn pace(&mut self, shutdown: &ShutdownFd) -> anyhow::Result<bool> {
+    pub fn pace(&mut self, shutdown: &CancellationToken) -> anyhow::Result<bool> {
         self.flush_outputs();
         match self.next_due() {
             Some(due) => self.wait_until(due, shutdown),
-            None => Ok(shutdown.is_requested()),
+            None => Ok(shutdown.is_cancelled()),
         }
     }
 
     /// Sends the buffered records and waits until `due`. Returns whether a shutdown was requested.
-    pub fn wait_until(&self, due: Instant, shutdown: &ShutdownFd) -> anyhow::Result<bool> {
+    pub fn wait_until(&self, due: Instant, shutdown: &CancellationToken) -> anyhow::Result<bool> {
         while let Some(remaining) = due
             .checked_duration_since(Instant::now())
             .filter(|remaining| *remaining >= Duration::from_millis(1))
         {
             self.send_now();
             let wait_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX).min(1000);
-            if shutdown.wait_for(None, Some(wait_ms))? == Ready::Shutdown {
+            if shutdown.wait_for(None, Some(wait_ms))? == Ready::Cancelled {
                 return Ok(true);
             }
         }
-        Ok(shutdown.is_requested())
+        Ok(shutdown.is_cancelled())
     }
 
     /// Waits for all delivery results.

@@ -10,11 +10,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use klog::internal::records::input::InputDecoder;
+use klog::internal::tools::{CancellationToken, Ready};
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 
 use crate::output::is_peer_closed;
-use crate::process::signals::{Ready, ShutdownFd};
 
 /// The size of one read, small enough to still be in the L2 cache when it is parsed.
 const READ_BYTES: usize = 128 << 10;
@@ -41,7 +41,7 @@ pub struct Source<'a> {
     /// The positions of the line ends that the terminal may have truncated.
     truncated_lines: BTreeSet<u64>,
     length: Option<u64>,
-    shutdown: &'a ShutdownFd,
+    shutdown: &'a CancellationToken,
     buffer: Vec<u8>,
     /// `buffer[from..to]` has been read but not consumed.
     from: usize,
@@ -69,7 +69,7 @@ struct PolledFile<'a> {
     may_block: bool,
     /// macOS reports the end of a named pipe only once, so waiting for it again would hang.
     has_ended: bool,
-    shutdown: &'a ShutdownFd,
+    shutdown: &'a CancellationToken,
 }
 
 impl Read for PolledFile<'_> {
@@ -90,7 +90,7 @@ impl Read for PolledFile<'_> {
 
 impl<'a> Source<'a> {
     /// Opens stdin. Text is decompressed and transcoded if necessary.
-    pub fn stdin(is_text: bool, shutdown: &'a ShutdownFd) -> io::Result<Source<'a>> {
+    pub fn stdin(is_text: bool, shutdown: &'a CancellationToken) -> io::Result<Source<'a>> {
         if io::stdin().is_terminal() {
             // Without a prompt, the command would appear to hang.
             let _ = std::io::Write::write_all(
@@ -104,7 +104,11 @@ impl<'a> Source<'a> {
         })
     }
 
-    pub fn file(path: &Path, is_text: bool, shutdown: &'a ShutdownFd) -> io::Result<Source<'a>> {
+    pub fn file(
+        path: &Path,
+        is_text: bool,
+        shutdown: &'a CancellationToken,
+    ) -> io::Result<Source<'a>> {
         if !path.metadata()?.file_type().is_fifo() {
             return Ok(Source::new(File::open(path)?, is_text, shutdown));
         }
@@ -114,7 +118,7 @@ impl<'a> Source<'a> {
         Ok(Source::new(file, is_text, shutdown))
     }
 
-    fn new(file: File, is_text: bool, shutdown: &'a ShutdownFd) -> Source<'a> {
+    fn new(file: File, is_text: bool, shutdown: &'a CancellationToken) -> Source<'a> {
         let regular = file.metadata().ok().filter(|metadata| metadata.is_file());
         let length = regular.as_ref().map(|metadata| metadata.len());
         let is_terminal = file.is_terminal();
@@ -186,7 +190,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    pub fn shutdown(&self) -> &'a ShutdownFd {
+    pub fn shutdown(&self) -> &'a CancellationToken {
         self.shutdown
     }
 
@@ -278,7 +282,7 @@ impl<'a> Source<'a> {
         wait_ms: Option<u64>,
         on_wait: impl FnOnce(),
     ) -> io::Result<FillResult> {
-        if self.shutdown.is_requested() {
+        if self.shutdown.is_cancelled() {
             return Ok(FillResult::Interrupted);
         }
         if let Some(filled) = self.read()? {
@@ -286,7 +290,7 @@ impl<'a> Source<'a> {
         }
         on_wait();
         self.shutdown.wait_for(Some(self.file.as_fd()), wait_ms)?;
-        if self.shutdown.is_requested() {
+        if self.shutdown.is_cancelled() {
             Ok(FillResult::Interrupted)
         } else {
             Ok(self.read()?.unwrap_or(FillResult::More))
@@ -301,7 +305,7 @@ impl<'a> Source<'a> {
             match self.decoder.read(&mut self.buffer[self.to..end]) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 // Ctrl-C also kills the writer of the pipe, possibly in the middle of a record.
-                Ok(0) | Err(_) if self.may_block && self.shutdown.is_requested() => {
+                Ok(0) | Err(_) if self.may_block && self.shutdown.is_cancelled() => {
                     return Ok(Some(FillResult::Interrupted));
                 }
                 // The terminal hung up, and the shell's SIGHUP has not arrived yet. This is not
@@ -328,7 +332,7 @@ impl<'a> Source<'a> {
                 }
                 Err(error)
                     if error.kind() == io::ErrorKind::Interrupted
-                        && !self.shutdown.is_requested() => {}
+                        && !self.shutdown.is_cancelled() => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
                     return Ok(Some(FillResult::Interrupted));
                 }

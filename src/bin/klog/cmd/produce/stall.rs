@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klog::client::{Client, ClientError, RetryStatus, Topics};
+use klog::internal::tools::{Reporter as _, Side};
 
 use super::tracker::DeliveryTracker;
 use crate::output::Output;
@@ -43,7 +44,7 @@ pub async fn warn_when_stalled(
             // Records that time out are progress too, but do not end the outage.
             if stored_at_warning.is_some_and(|stored| tracker.stored() > stored) {
                 stored_at_warning = None;
-                out.end_outage();
+                out.recovered(Side::Target);
             }
             continue;
         }
@@ -68,7 +69,7 @@ pub async fn warn_when_stalled(
             }
             _ => continue,
         };
-        out.outage(error, format!("{error}; {action} (delivery.timeout.ms)"));
+        out.outage(Side::Target, error, &format!("{action} (delivery.timeout.ms)"));
         has_warned = true;
         stored_at_warning = Some(tracker.stored());
     }

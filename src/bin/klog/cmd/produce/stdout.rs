@@ -12,8 +12,10 @@ use std::time::Duration;
 
 use nix::libc::PIPE_BUF;
 
+use klog::internal::tools::CancellationToken;
+
 use crate::output::{Output, ignore_broken_pipe};
-use crate::process::signals::{self, ShutdownFd};
+use crate::process::signals;
 
 /// No more input is read while the backlog exceeds this.
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
@@ -60,9 +62,9 @@ impl BackgroundStdout {
 
     /// Blocks until the backlog is within its limit or a signal arrives. Calls `on_wait` before it
     /// blocks.
-    pub fn wait_for_reader(&self, shutdown: &ShutdownFd, on_wait: impl FnOnce()) {
+    pub fn wait_for_reader(&self, shutdown: &CancellationToken, on_wait: impl FnOnce()) {
         let mut on_wait = Some(on_wait);
-        while self.shared.backlog().bytes_len > BACKLOG_BYTES_MAX && !shutdown.is_requested() {
+        while self.shared.backlog().bytes_len > BACKLOG_BYTES_MAX && !shutdown.is_cancelled() {
             if let Some(on_wait) = on_wait.take() {
                 on_wait();
             }

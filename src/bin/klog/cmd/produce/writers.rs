@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, ErrorCode, NewTopic, Producer, TopicInfo, TopicWriter};
+use klog::internal::tools::{Reporter as _, Side};
 use klog::types::{TopicName, TopicPartition};
 
 use super::auto_create;
@@ -118,16 +119,16 @@ impl<'a> TopicWriters<'a> {
             let found = self.session.block_on(client.refresh_topic(topic, false));
             let Some(error) = found.as_ref().err().filter(|error| error.is_retriable()) else {
                 if self.outage.is_some() && found.is_ok() {
-                    self.out.end_outage();
+                    self.out.recovered(Side::Target);
                 }
                 self.outage = None;
                 return found;
             };
-            let message = format!(
-                "{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)",
+            let action = format!(
+                "retrying topic '{topic}' for up to {} s (delivery.timeout.ms)",
                 limit.as_secs()
             );
-            self.out.outage(error, message);
+            self.out.outage(Side::Target, error, &action);
             let outage = self.outage.get_or_insert(started..started);
             outage.end = Instant::now();
             if outage.start.elapsed() >= limit {

@@ -26,8 +26,10 @@ use tokio::signal::unix::{self, SignalKind};
 use tokio::sync::mpsc;
 use tokio::time::{Interval, interval};
 
+use klog::internal::tools::CancellationToken;
+
 use crate::output::{Output, is_peer_closed};
-use crate::process::signals::{self, Shutdown};
+use crate::process::signals;
 
 /// Holds a whole frame, so that the terminal gets it in one write.
 const FRAME_BYTES: usize = 64 << 10;
@@ -37,7 +39,7 @@ const HANGUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Screen {
     terminal: RawTerminal,
     events: mpsc::Receiver<io::Result<Event>>,
-    shutdown: Shutdown,
+    shutdown: CancellationToken,
     quit_signal: unix::Signal,
     hangup_checks: Interval,
 }
@@ -65,7 +67,7 @@ impl Screen {
     /// Takes over the terminal. Must be called within a Tokio runtime, and only once.
     pub fn open(out: Output) -> io::Result<Screen> {
         // The handlers come first, so that no signal can end the process in raw mode.
-        let shutdown = Shutdown::install(out)?;
+        let shutdown = signals::install(out)?;
         let quit_signal = unix::signal(SignalKind::quit())?;
         let terminal = RawTerminal::open()?;
         let (sender, events) = mpsc::channel(64);
@@ -90,7 +92,7 @@ impl Screen {
     pub async fn next(&mut self) -> io::Result<Input> {
         let event = tokio::select! {
             biased;
-            () = self.shutdown.wait() => None,
+            () = self.shutdown.cancelled() => None,
             _ = self.quit_signal.recv() => None,
             () = closed(&mut self.hangup_checks) => None,
             event = self.events.recv() => event,

@@ -27,7 +27,7 @@ use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::{self, Session};
 use dashboard::{
     Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, TOPIC_HEADERS, TopicRow,
@@ -171,7 +171,7 @@ async fn snapshot(
     missing: Vec<Missing>,
     out: Output,
 ) -> anyhow::Result<()> {
-    let mut shutdown = Shutdown::install(out)?;
+    let shutdown = signals::install(out)?;
     let sampled = async {
         let before = sampler.sample().await;
         tokio::time::sleep(interval).await;
@@ -179,7 +179,7 @@ async fn snapshot(
     };
     let (before, now) = tokio::select! {
         samples = sampled => samples,
-        () = shutdown.wait() => return Err(SilentExit(FAILED).into()),
+        () = shutdown.cancelled() => return Err(SilentExit(FAILED).into()),
     };
 
     let mut dashboard = Dashboard::new(Some(&before), &now);

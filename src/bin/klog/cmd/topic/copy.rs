@@ -11,6 +11,7 @@ mod transform;
 use std::time::Instant;
 
 use klog::client::{ClientError, ErrorCode};
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::internal::tools::copy::{Copier, CopyOutcome, Transform};
 use klog::internal::tools::read::pipeline::Map;
@@ -31,7 +32,7 @@ use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session;
 
 /// The ACLs that copying needs, here and in `klog mirror`.
@@ -145,14 +146,14 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         return print_summary(&from, &to, [0, 0], 0.0, None, out);
     }
 
-    let mut shutdown = Shutdown::install(out)?;
+    let shutdown = signals::install(out)?;
     let replicas = match &plan.existing_target {
         Some(existing) if args.txn.is_some() => {
             target::replication_factor(clusters.target(), existing)
         }
         Some(_) | None => new_target.as_ref().and_then(|new| new.topic.replicas),
     };
-    let mut copier = plan.copier(replicas, &shutdown.token)?;
+    let mut copier = plan.copier(replicas, &shutdown)?;
     if let Some(transform) = &mut transform {
         transform.deletions = Deletions::new(&filter, &plan, &clusters, &args)?;
     }
@@ -161,7 +162,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         None => plan.existing_target.clone().expect("a target is new or exists"),
     };
     let total = plan.start(&mut copier, &target).map_err(explain)?;
-    copy_records(&mut plan, copier, transform, &mut shutdown, (params, total), out)
+    copy_records(&mut plan, copier, transform, &shutdown, (params, total), out)
 }
 
 fn check_range(args: &CopyArgs, filter: &Filter) -> Result<(), Failure> {
@@ -203,7 +204,7 @@ fn copy_records<'a>(
     plan: &mut CopyPlan<'a>,
     mut copier: Copier<'a>,
     mut transform: Option<RecordTransform<'_>>,
-    shutdown: &mut Shutdown,
+    shutdown: &CancellationToken,
     (params, total): (CopyParams<'_>, i64),
     out: Output,
 ) -> anyhow::Result<()> {
@@ -213,8 +214,7 @@ fn copy_records<'a>(
     let mut progress = out.progress("copied", expected, Unit::Records);
 
     let stage = transform.as_mut().map(|transform| transform as &mut dyn Transform);
-    let copied =
-        plan.run(&mut copier, stage, &mut shutdown.token, &mut |stored| progress.set(stored));
+    let copied = plan.run(&mut copier, stage, &shutdown, &mut |stored| progress.set(stored));
     progress.clear();
     let (outcome, gap) = match copied {
         Ok(copied) => copied,

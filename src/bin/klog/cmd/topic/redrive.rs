@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use klog::client::{Acks, ClientError};
 use klog::internal::records::text::list_of;
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::copy::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
 use klog::internal::tools::log_end;
 use klog::types::TopicName;
@@ -19,7 +20,7 @@ use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Row, count_of, or_dash};
 use crate::output::{Output, Unit};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -191,7 +192,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         "nothing was changed (--dry-run)".to_owned()
     } else {
         confirm(&session, &plan, &topic, args.confirm.yes)?;
-        let shutdown = Shutdown::install(out)?;
+        let shutdown = signals::install(out)?;
         let start_time = Instant::now();
         outcome = send(&session, &plan, &shutdown, out)?;
         format!(
@@ -241,13 +242,13 @@ fn confirm(session: &Session, plan: &Redrive, topic: &TopicName, yes: bool) -> R
 fn send(
     session: &Session,
     plan: &Redrive,
-    shutdown: &Shutdown,
+    shutdown: &CancellationToken,
     out: Output,
 ) -> anyhow::Result<RedriveOutcome> {
     let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
     let outcome = plan.send(
         session.endpoint(),
-        Some(shutdown.token.clone()),
+        Some(shutdown.clone()),
         &mut |count| progress.set(count),
         &out,
     )?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, PartitionInfo, Reassignment, TopicInfo, Topics};
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::admin::reassignment::{Planner, ReplicaChange};
 use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
@@ -16,7 +17,7 @@ use crate::error::{Code, Failure};
 use crate::output::keys::{PartitionKey, TopicKey};
 use crate::output::report::{Report, Row, count_of, list_of};
 use crate::output::{Output, Unit};
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::Session;
 
 /// How long a finished reassignment may take to appear in the metadata.
@@ -387,7 +388,7 @@ fn execute(
     )?;
 
     // Handle signals from here on, to tell the user that the reassignments continue.
-    let shutdown = Shutdown::install(out)?;
+    let shutdown = signals::install(out)?;
     let started = start(session, changes, report)?;
     if args.no_wait {
         for change in &started {
@@ -482,14 +483,14 @@ fn wait_for(
     changes: &[ReplicaChange],
     out: Output,
     timeout: Duration,
-    shutdown: &Shutdown,
+    shutdown: &CancellationToken,
 ) -> anyhow::Result<Vec<Reassignment>> {
     let tps: Vec<TopicPartition> = changes.iter().map(|change| change.tp.clone()).collect();
     let mut progress = out.progress("reassigned", Some(tps.len() as u64), Unit::Partitions);
     let start_time = Instant::now();
     loop {
         let request = async { session.client.admin().list_reassignments(Some(&tps)).await };
-        let listed = session.block_on(shutdown.clone().run_until_requested(request));
+        let listed = session.block_on(shutdown.run_until_cancelled(request));
         let Some(pending) = listed else {
             progress.clear();
             return Err(Failure::interrupted("interrupted before the reassignment completed")

@@ -582,7 +582,7 @@ impl<'a> Mirror<'a> {
         topics: &[TopicInfo],
         start_offsets: StartOffsets,
         select: TopicSelector<'_>,
-        cancellation: &mut CancellationToken,
+        cancellation: &CancellationToken,
         mut on_progress: impl FnMut(u64),
     ) -> Result<MirrorSummary, ToolError> {
         let select = self.options.follows.then_some(select);

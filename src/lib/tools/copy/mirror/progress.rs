@@ -20,7 +20,7 @@ impl Mirror<'_> {
         copier: &mut Copier<'_>,
         checkpoints: &mut Checkpoints,
         began: Instant,
-        cancellation: &mut CancellationToken,
+        cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
         let due = Instant::now() + CHECKPOINT_INTERVAL;

@@ -26,7 +26,7 @@ use crate::records::command_line::CommandLine;
 use crate::records::filter::RecordFilter;
 use crate::records::jsonl::Embed;
 use crate::records::record::{HeaderView, RecordView};
-use crate::tools::Reporter;
+use crate::tools::Silent;
 use crate::tools::read::OwnedRecord;
 use crate::types::{CollectMap as _, Offset, TopicPartition};
 pub use error::ScanError;
@@ -306,17 +306,6 @@ impl Scanner {
         }
         Ok(())
     }
-}
-
-/// Drops the diagnostics of a [`RangeReader`], because a truncation fails a scan.
-struct Silent;
-
-impl Reporter for Silent {
-    fn warn(&self, _: &str) {}
-
-    fn info(&self, _: &str) {}
-
-    fn debug(&self, _: &str) {}
 }
 
 /// Prepares a client config for scans. Whatever a profile sets, they must not create topics or act

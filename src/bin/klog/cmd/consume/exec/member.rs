@@ -124,7 +124,7 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return;
         }
-        if self.poller.sink.shutdown.is_requested() {
+        if self.poller.sink.shutdown.is_cancelled() {
             self.stop_on_error(Err(Interrupted.into()));
         } else if is_peer_closed(&io::stdout()) {
             // The commands inherit stdout, so they would all fail.
@@ -187,7 +187,7 @@ impl Member<'_, '_> {
             !is_revoked
                 && !consumer.is_revocation_pending(tp)
                 && consumer.has_session()
-                && !shutdown.is_requested()
+                && !shutdown.is_cancelled()
         };
         let is_at_end = |tp: &TopicPartition| !plan.open().contains(tp);
         match self.processor.start_jobs(printer, &may_start, &is_at_end) {

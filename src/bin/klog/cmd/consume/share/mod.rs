@@ -19,7 +19,7 @@ use super::printer::Printer;
 use super::selection;
 use crate::context::Context;
 use crate::error::Failure;
-use crate::process::signals::Shutdown;
+use crate::process::signals;
 use crate::session::{self, CommandProperties, Session};
 use config::GroupConfig;
 pub use options::ShareOptions;
@@ -68,7 +68,7 @@ pub fn run(
     let group =
         Group { name: &share.group, config: GroupConfig::new(&entries, share.discards_failed) };
     let consumer = session.block_on(ShareConsumer::join(&session.client, &share.group, &topics))?;
-    let shutdown = Shutdown::install_with(out, interrupt_long_evaluations)?;
+    let shutdown = signals::install_with(out, interrupt_long_evaluations)?;
     let mut queue = Queue::new(&session.client, consumer, group, topics, options, shutdown, out);
     session.block_on(async {
         let result = match runner {

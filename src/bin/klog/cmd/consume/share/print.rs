@@ -125,7 +125,7 @@ impl RecordWriter<'_> {
             self.unaccepted.push_back(Unaccepted { end, tp: tp.clone(), delivery });
             let is_due = self.stdout.end_record(index, record.offset.next());
             let result = if is_due { self.flush(queue) } else { Ok(()) };
-            if result.is_err() || queue.shutdown.is_requested() {
+            if result.is_err() || queue.shutdown.is_cancelled() {
                 ControlFlow::Break(result)
             } else {
                 ControlFlow::Continue(())
@@ -149,7 +149,7 @@ impl RecordWriter<'_> {
         let bytes_len = self.stdout.buffered_len();
         while self.stdout.flush(FlushUntil::Read, POLL_TIMEOUT)? != FlushProgress::Complete {
             self.accept_read(queue)?;
-            if queue.shutdown.is_requested() {
+            if queue.shutdown.is_cancelled() {
                 return self.stdout.close();
             }
         }

@@ -9,7 +9,9 @@ use klog::client::{
     AcknowledgeType, Client, ClientError, Isolation, ShareConsumer, ShareDelivery, ShareEvent,
     ShareRecords,
 };
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::offsets::{NO_LEADER_TIMEOUT, Watermarks};
+use klog::internal::tools::{Reporter as _, Side};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::config::GroupConfig;
@@ -21,7 +23,6 @@ use crate::cmd::consume::transactions;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
-use crate::process::signals::Shutdown;
 
 pub const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Errors that last for less than this, as in a leader change, are not reported.
@@ -36,7 +37,7 @@ pub struct Queue<'a> {
     last_deliveries: Vec<(TopicPartition, ShareDelivery)>,
     /// The first offset of each partition that the group must deliver again after this run.
     pub unprocessed: BTreeMap<TopicPartition, Offset>,
-    pub shutdown: Shutdown,
+    pub shutdown: CancellationToken,
     pub out: Output,
     client: &'a Client,
     group: Group<'a>,
@@ -64,7 +65,7 @@ impl<'a> Queue<'a> {
         group: Group<'a>,
         topics: Vec<TopicName>,
         options: &'a Options,
-        shutdown: Shutdown,
+        shutdown: CancellationToken,
         out: Output,
     ) -> Queue<'a> {
         Queue {
@@ -88,7 +89,7 @@ impl<'a> Queue<'a> {
 
     /// Returns whether more records should be taken.
     pub fn is_open(&self) -> bool {
-        !self.is_complete() && !self.shutdown.is_requested()
+        !self.is_complete() && !self.shutdown.is_cancelled()
     }
 
     /// Returns whether the run can end without a signal.
@@ -156,7 +157,7 @@ impl<'a> Queue<'a> {
                     }
                 }
                 if self.consumer.retriable_error().is_none() {
-                    self.out.end_outage();
+                    self.out.recovered(Side::Source);
                 }
                 return Ok(Some(records));
             }
@@ -191,8 +192,7 @@ impl<'a> Queue<'a> {
             if Instant::now() < self.next_lag_check {
                 return Ok(());
             }
-            let remaining =
-                self.shutdown.clone().run_until_requested(self.remaining(idle_for)).await;
+            let remaining = self.shutdown.run_until_cancelled(self.remaining(idle_for)).await;
             match remaining.unwrap_or(Ok(Remaining::Records)) {
                 Ok(Remaining::Nothing) => self.is_finished = true,
                 Ok(Remaining::Records) => {}
@@ -233,7 +233,7 @@ impl<'a> Queue<'a> {
                 self.is_finished = has_timed_out;
                 self.failing_since = None;
                 if idle_for.is_some() {
-                    self.out.end_outage();
+                    self.out.recovered(Side::Source);
                 }
                 Ok(())
             }
@@ -244,7 +244,7 @@ impl<'a> Queue<'a> {
     /// the group back if it would otherwise drop an unprocessed record.
     pub async fn close(mut self, result: anyhow::Result<()>) -> anyhow::Result<()> {
         self.stop_fetching().await;
-        let is_interrupted = self.shutdown.is_requested() && self.has_goal() && !self.is_complete();
+        let is_interrupted = self.shutdown.is_cancelled() && self.has_goal() && !self.is_complete();
         let closed = self
             .consumer
             .close()
@@ -295,7 +295,7 @@ impl<'a> Queue<'a> {
             return Err(error.into());
         }
         if failing_for >= WARN_AFTER {
-            self.out.outage(&error, format!("{error}; retrying"));
+            self.out.outage(Side::Source, &error, "retrying");
         }
         Ok(())
     }

@@ -1,0 +1,38 @@
+//! The parts of `tools` that are used.
+
+pub use crate::tools::{
+    CancellationToken, Endpoint, Metric, Ready, Reporter, Side, Status, ToolError, ToolErrorKind,
+};
+
+pub mod admin;
+
+pub mod checkpoint {
+    pub use crate::tools::checkpoint::CheckpointOwner;
+}
+
+pub mod copy;
+
+pub mod follow {
+    pub use crate::tools::follow::{
+        Chunk, FilePattern, Flush, Follower, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE,
+    };
+}
+
+pub mod log_end {
+    pub use crate::tools::log_end::wait_until_readable;
+}
+
+pub mod offsets {
+    pub use crate::tools::offsets::{
+        BEST_EFFORT_TIMEOUT, NO_LEADER_TIMEOUT, Watermarks, list_partitions, resolve,
+        resolve_within, truncated_ends, warn_discontinuity, warn_skipped,
+    };
+}
+
+pub mod read;
+
+pub mod write {
+    pub mod create;
+    pub mod job;
+    pub mod target;
+}

@@ -1,0 +1,84 @@
+//! The parts of `tools::admin` that are used.
+
+pub mod acls {
+    pub use crate::tools::admin::acls::{
+        ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of, user_of,
+    };
+}
+
+pub mod expiry {
+    pub use crate::tools::admin::expiry::ExpiryCheck;
+}
+
+pub mod groups {
+    pub use crate::tools::admin::groups::{
+        DEAD, GroupState, PartitionLag, TopicReader, describe, fetch_lags, fetch_offsets, readers,
+    };
+}
+
+pub mod health {
+    pub use crate::tools::admin::health::{
+        BrokerHealth, BrokerState, Brokers, Controller, Registrations, fetch_quorum,
+    };
+}
+
+pub mod lag {
+    pub use crate::tools::admin::lag::{LagSnapshot, TotalLag};
+}
+
+pub mod lag_age {
+    pub use crate::tools::admin::lag_age::{LagAges, format_age};
+}
+
+pub mod listeners {
+    pub use crate::tools::admin::listeners::{
+        Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
+        parse_listen_address, parse_voters, wildcard_host, with_default_host,
+    };
+}
+
+pub mod marker_lag {
+    pub use crate::tools::admin::marker_lag::explain;
+}
+
+pub mod owned_topics {
+    pub use crate::tools::admin::owned_topics::{by_name, by_records};
+}
+
+pub mod reassignment {
+    pub use crate::tools::admin::reassignment::{Planner, ReplicaChange};
+}
+
+pub mod reset {
+    pub use crate::tools::admin::reset::{ResetPlan, ResetTarget, TopicSelection};
+}
+
+pub mod retention {
+    pub use crate::tools::admin::retention::{
+        LossCheck, RETENTION_BYTES, RETENTION_MS, growth_question, keep_expired,
+    };
+}
+
+pub mod state_topics {
+    pub use crate::tools::admin::state_topics::{check_growable, dependents};
+}
+
+pub mod topic_config {
+    pub use crate::tools::admin::topic_config::{
+        Configs, DESCRIBE_TIMEOUT, affects_retention, effective, effective_after, is_set_by,
+        lower_defaults, lowered_default, may_retain_less, overrides, policy_of, retains_less,
+        value_after, values_equal,
+    };
+}
+
+pub mod users {
+    pub use crate::tools::admin::users::{
+        delete, fetch_credentials, new_credentials, set_password,
+    };
+}
+
+pub mod wait {
+    pub use crate::tools::admin::wait::{
+        GroupWait, Shortfall, TopicWait, matched_topics, missing_members, poll,
+    };
+}

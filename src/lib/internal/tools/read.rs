@@ -1,0 +1,47 @@
+//! The parts of `tools::read` that are used.
+
+pub mod backward_search {
+    pub use crate::tools::read::backward_search::{ByTime, Match, Tail};
+}
+
+pub use crate::tools::read::{OwnedRecord, browse};
+
+pub mod pipeline {
+    pub use crate::tools::read::pipeline::{
+        Decodings, Expression, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
+        PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Sample, Selected,
+        Selection, Worker,
+    };
+}
+
+pub mod blocking {
+    pub use crate::tools::read::blocking::{FetchReader, read_records};
+}
+
+pub mod count {
+    pub use crate::tools::read::count::{
+        Count, CountParams, Counted, Counter, Function, Group, Rank, Totals,
+    };
+}
+
+pub mod diff {
+    pub use crate::tools::read::diff::{
+        Content, Diff, DiffError, DiffMode, DiffParams, DiffTopic, Difference, Field, Part, compare,
+    };
+}
+
+pub mod snapshot {
+    pub use crate::tools::read::snapshot::{offsets_count, ranges};
+}
+
+pub mod range_reader {
+    pub use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+}
+
+pub mod scan {
+    pub use crate::tools::read::scan::{JQ_WORKER_NAME, run_jq_worker};
+}
+
+pub mod time_range {
+    pub use crate::tools::read::time_range::{TimeFilter, find_ends};
+}

@@ -1,0 +1,140 @@
+//! What a running tool has done so far, and what keeps it from doing more.
+//!
+//! The errors of one outage differ from retry to retry, and several tasks may notice it. So only a
+//! more serious error gets another notice.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::client::{ClientError, ConnectFailure};
+
+/// The counters and outages of a tool. Update the counters once per batch, not once per record.
+#[derive(Debug, Default)]
+pub struct Status {
+    /// The records that were read from a topic or from the input.
+    pub records_in: Metric,
+    /// Their size.
+    pub bytes_in: Metric,
+    /// The records that a broker has acknowledged, that were printed, or that a command has processed.
+    pub records_out: Metric,
+    /// Their size.
+    pub bytes_out: Metric,
+    /// The records that were skipped, or were sent to a dead-letter topic or a file.
+    pub bad_records: Metric,
+    /// The records in the source that have not been read yet.
+    pub lag_records: Metric,
+    /// The age of the last record that was read while the source has more, or else 0.
+    pub lag_ms: Metric,
+    /// The time of the last commit in milliseconds since 1970, or 0 before the first.
+    pub committed_at_ms: Metric,
+    /// The most serious error of the current outage of each [`Side`], with its notice.
+    outages: Mutex<[Option<(Severity, String)>; 2]>,
+}
+
+/// A counter or a gauge.
+#[derive(Debug, Default)]
+pub struct Metric(AtomicU64);
+
+/// The end of a tool at which an outage occurs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    /// The cluster that it reads.
+    Source,
+    /// The cluster that it writes to.
+    Target,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    /// A broker responds with an error, or a partition has no leader.
+    Failing,
+    Disconnected,
+    /// A broker is back, but TLS or authentication fails. Waiting will probably not help.
+    Rejected,
+}
+
+impl Status {
+    /// Records that progress was committed just now.
+    pub fn on_commit(&self) {
+        self.committed_at_ms.set(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    }
+
+    /// Returns the notice of the outage that lasts on this side, if there is one.
+    pub fn outage(&self, side: Side) -> Option<String> {
+        self.outages()[side as usize].as_ref().map(|(_, notice)| notice.clone())
+    }
+
+    /// Returns the notice for `error`, unless the outage has had one that is as serious.
+    pub(super) fn start_outage(&self, side: Side, error: &ClientError) -> Option<String> {
+        let severity = Severity::of(error);
+        let outage = &mut self.outages()[side as usize];
+        if outage.as_ref().is_some_and(|(reported, _)| severity <= *reported) {
+            return None;
+        }
+        let notice = match side {
+            Side::Source => format!("cannot read: {error}"),
+            Side::Target => format!("cannot write: {error}"),
+        };
+        *outage = Some((severity, notice.clone()));
+        Some(notice)
+    }
+
+    /// Returns the notice of the recovery, if there was an outage.
+    pub(super) fn end_outage(&self, side: Side) -> Option<String> {
+        let (severity, _) = self.outages()[side as usize].take()?;
+        let event = if severity == Severity::Failing { "recovered" } else { "reconnected" };
+        Some(match side {
+            Side::Source => format!("{event}: reading again"),
+            Side::Target => format!("{event}: writing again"),
+        })
+    }
+
+    fn outages(&self) -> MutexGuard<'_, [Option<(Severity, String)>; 2]> {
+        self.outages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Metric {
+    /// Increases a counter.
+    pub fn add(&self, count: u64) {
+        self.0.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Replaces the value.
+    pub fn set(&self, value: u64) {
+        self.0.store(value, Ordering::Relaxed);
+    }
+
+    /// Returns the value.
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl Severity {
+    fn of(error: &ClientError) -> Severity {
+        let fails_tls = |cause: Option<ConnectFailure>| {
+            matches!(
+                cause,
+                Some(
+                    ConnectFailure::Certificate(_)
+                        | ConnectFailure::ClientCertificateRejected
+                        | ConnectFailure::TlsAlert
+                        | ConnectFailure::UnexpectedTls
+                )
+            )
+        };
+        match error {
+            ClientError::NoBroker { tried } if tried.iter().any(|one| fails_tls(one.cause)) => {
+                Severity::Rejected
+            }
+            ClientError::Connect { cause, .. } if fails_tls(*cause) => Severity::Rejected,
+            ClientError::Login { .. } | ClientError::NoToken { .. } => Severity::Rejected,
+            ClientError::NoBroker { .. }
+            | ClientError::Connect { .. }
+            | ClientError::Disconnected { .. }
+            | ClientError::Timeout { .. } => Severity::Disconnected,
+            _ => Severity::Failing,
+        }
+    }
+}

@@ -1,0 +1,1 @@
+//! Creates a topic that keeps the records of another one.

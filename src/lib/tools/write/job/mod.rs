@@ -1,0 +1,1 @@
+//! Delivers records and commits the progress.

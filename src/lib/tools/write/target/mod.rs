@@ -1,0 +1,1 @@
+//! Partitions and checks the records of a topic.
