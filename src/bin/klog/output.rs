@@ -293,6 +293,10 @@ impl Reporter for Output {
     fn status(&self) -> Option<&Status> {
         Some(&STATUS)
     }
+
+    fn for_task(&self) -> Option<Box<dyn Reporter + Send>> {
+        Some(Box::new(*self))
+    }
 }
 
 /// Returns the number of columns. A terminal that reports no size has no limit.

@@ -17,6 +17,11 @@ pub trait Reporter: Sync {
         None
     }
 
+    /// Returns a reporter for a background task. Without one, the task is not started.
+    fn for_task(&self) -> Option<Box<dyn Reporter + Send>> {
+        None
+    }
+
     /// Reports that `error` keeps the operation from reading or writing, unless this outage was
     /// already reported. `action` says what happens next, such as "retrying".
     fn outage(&self, side: Side, error: &ClientError, action: &str) {
