@@ -86,7 +86,7 @@ pub enum Version {
 
 impl SchemaText {
     /// Reads `schema`, `schemaType` and `references`. A null is the same as a missing field.
-    pub(super) fn from_json(object: &Value) -> Result<SchemaText, String> {
+    pub(crate) fn from_json(object: &Value) -> Result<SchemaText, String> {
         let schema_type = match &object["schemaType"] {
             name if name.is_null() || name == "" => SchemaType::Avro,
             name => (name.as_str().and_then(SchemaType::from_name)).ok_or_else(|| {

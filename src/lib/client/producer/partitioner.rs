@@ -133,6 +133,19 @@ impl PartitionSelector {
 }
 
 impl Partitioner {
+    /// Returns the value of the `partitioner` property.
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
+        match self {
+            Partitioner::Murmur2 => "murmur2",
+            Partitioner::Consistent => "consistent",
+            Partitioner::ConsistentRandom => "consistent_random",
+            Partitioner::Fnv1a => "fnv1a",
+            Partitioner::Random => "random",
+            Partitioner::Sticky => "sticky",
+        }
+    }
+
     /// Returns the partition of a key among `count` partitions, or `None` if the key does not
     /// determine it.
     #[doc(hidden)]

@@ -1,1 +1,6 @@
 //! The parts of `tools::write::target` that are used.
+
+pub use crate::tools::write::target::{
+    CreateSpec, EncodeBuffers, OnExpired, Origin, SchemaFingerprints, SchemaIdCheck, SplitKeys,
+    Subjects, Target, TargetRules, Targets, check_schema_conflicts, create_deleted_topics,
+};
