@@ -84,6 +84,10 @@ pub enum ToolErrorKind {
     LimitExceeded,
     /// The schema of a record is invalid, or cannot be fetched.
     Undecodable,
+    /// A key would go to another partition than its earlier records.
+    WrongPartition,
+    /// Another run with the same transactional id has taken over.
+    Superseded,
     /// The caller cancelled the operation.
     Cancelled,
 }
@@ -110,6 +114,14 @@ impl ToolError {
     /// Returns the error of the failed request, if the kind is [`ToolErrorKind::Client`].
     pub fn client_error(&self) -> Option<&ClientError> {
         if let ToolErrorKind::Client(error) = &self.kind { Some(error) } else { None }
+    }
+
+    /// Returns the error of the failed request or delivery, if there is one.
+    pub fn client_cause(&self) -> Option<&ClientError> {
+        let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &self.kind else {
+            return None;
+        };
+        Some(cause)
     }
 
     pub(crate) fn is_retriable(&self) -> bool {

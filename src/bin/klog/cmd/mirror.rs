@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::args::patterns;
 use crate::cmd::topic;
-use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS, SafetyArgs};
+use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS, SafetyArgs, UNLIMITED_DELIVERY};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
@@ -188,12 +188,13 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
         if args.topic.is_empty() || args.regex { Some(patterns(&args.topic)?) } else { None };
     let groups = patterns(&args.groups)?;
 
+    let defaults = if follows { UNLIMITED_DELIVERY } else { &[] };
     let config = |side, name| {
         session::config_for_side(
             ctx,
             side,
             name,
-            CommandProperties { defaults: &[], required: CLIENT_PROPERTIES },
+            CommandProperties { defaults, required: CLIENT_PROPERTIES },
         )
     };
     let from = Session::open_parallel(config(&args.from, "FROM")?).context("source cluster")?;

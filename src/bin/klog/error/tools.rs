@@ -47,6 +47,8 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::FilterFailed(code) => Failure::failed(Code::named(code), message),
             ToolErrorKind::LimitExceeded => Failure::failed(Code::LimitExceeded, message),
             ToolErrorKind::Undecodable => Failure::failed(Code::CannotDecode, message),
+            ToolErrorKind::WrongPartition => Failure::failed(Code::WrongPartition, message),
+            ToolErrorKind::Superseded => Failure::failed(Code::Fenced, message),
             ToolErrorKind::Cancelled => Failure::failed(Code::Interrupted, message),
         };
         match &error.hint {

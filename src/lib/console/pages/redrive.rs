@@ -145,6 +145,7 @@ fn with_plan(
         .filter(|ends| !ends.is_empty()),
         again: request.has("again"),
         overwrite: request.has("overwrite"),
+        progress_topic: None,
     };
 
     let mut config = request.console.operation_config();

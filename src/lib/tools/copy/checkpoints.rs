@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::{Entries, ProgressStore};
-use super::stall::StallMonitor;
-use crate::client::{CommittedOffset, GroupMetadata, Producer, TopicInfo};
+use super::{Copier, target_deleted};
+use crate::client::{CommittedOffset, TopicInfo};
 use crate::tools::checkpoint::CopyCheckpoint;
+use crate::tools::write::job::{Entries, Job, ProgressStore};
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition};
 
 /// The key of a checkpoint is `copy:TOPIC:PARTITION`.
 const KEY_PREFIX: &str = "copy:";
-/// Takes the partition's place in the key of an entry that names a target about to be created.
+/// Takes the partition's place in the key of an entry that is ignored. Version 0.2.0 wrote it before
+/// it created a target.
 const CLAIM: &str = "new";
 
 /// The next source offset of each partition. The metadata is a [`CopyCheckpoint`].
@@ -26,14 +27,11 @@ pub(super) type Checkpoints = BTreeMap<TopicPartition, CommittedOffset>;
 /// The checkpoints of one transactional id.
 pub(super) struct CheckpointStore {
     pub id: String,
-    pub progress: ProgressStore,
     /// Whether the offsets are committed to the group too.
     pub has_group: bool,
     /// The replication factor of a new progress topic.
     pub replicas: Option<i16>,
     pub filter_hash: Option<u64>,
-    /// The contents of `progress`, including the open transaction.
-    entries: Entries,
     /// Whether this producer has stored checkpoints.
     has_put: bool,
 }
@@ -58,59 +56,56 @@ struct StoredCheckpoint {
 }
 
 impl CheckpointStore {
-    pub fn new(id: &str, progress: ProgressStore) -> CheckpointStore {
+    pub fn new(id: &str, has_group: bool, filter_hash: Option<u64>) -> CheckpointStore {
         CheckpointStore {
             id: id.to_owned(),
-            progress,
-            has_group: false,
+            has_group,
             replicas: None,
-            filter_hash: None,
-            entries: Entries::new(),
+            filter_hash,
             has_put: false,
         }
     }
 
     /// Reads the checkpoints without changing anything. An earlier run may still commit later ones.
-    pub fn peek(&self, to: Endpoint<'_>, reporter: &dyn Reporter) -> Result<Saved, ToolError> {
-        let entries = self.progress.peek(to, reporter)?;
-        self.merge(to, entries)
-    }
-
-    /// Opens the progress store for a new producer, and begins a transaction.
-    pub fn open(
-        &mut self,
-        to: Endpoint<'_>,
-        producer: &Producer,
-        reporter: &dyn Reporter,
-    ) -> Result<(), ToolError> {
-        self.entries = self.progress.open(to, producer, self.replicas, reporter)?;
-        Ok(to.wait(producer.begin())?)
-    }
-
-    /// Returns exactly what earlier runs have committed. The open transaction must be empty.
-    pub fn load(
+    pub fn peek(
         &self,
+        progress: &ProgressStore,
         to: Endpoint<'_>,
-        producer: &Producer,
+        reporter: &dyn Reporter,
+    ) -> Result<Saved, ToolError> {
+        self.merge(progress, to, progress.peek(to, reporter)?)
+    }
+
+    /// Returns exactly what earlier runs have committed. The job's producer must be new.
+    pub fn load(
+        &mut self,
+        job: &mut Job<'_>,
+        to: Endpoint<'_>,
         source: &TopicInfo,
     ) -> Result<Saved, ToolError> {
+        let entries = job.load_progress(self.replicas)?;
+        self.has_put = false;
         // A deposed coordinator may serve stale offsets, but cannot accept a commit. So an offset
         // in an aborted transaction locates the current one.
         if self.has_group
             && let Some(partition) = source.partitions.first()
         {
-            let offsets = [(source.tp(partition), CommittedOffset::at(Offset::ZERO))];
-            to.wait(async {
-                producer.send_offsets(&GroupMetadata::of_group(&self.id), &offsets).await?;
-                producer.abort().await?;
-                producer.begin().await
-            })?;
+            job.send_offsets(
+                &self.id,
+                &[(source.tp(partition), CommittedOffset::at(Offset::ZERO))],
+            )?;
+            job.abort()?;
         }
-        self.merge(to, self.entries.clone())
+        self.merge(job.progress(), to, entries)
     }
 
     /// Combines the entries of the progress store with the offsets of the group.
-    fn merge(&self, to: Endpoint<'_>, entries: Entries) -> Result<Saved, ToolError> {
+    fn merge(
+        &self,
+        progress: &ProgressStore,
+        to: Endpoint<'_>,
+        entries: Entries,
+    ) -> Result<Saved, ToolError> {
         let mut checkpoints = Checkpoints::new();
         if self.has_group {
             checkpoints = to.wait(to.client.admin().group_offsets(&self.id, None))?;
@@ -120,7 +115,7 @@ impl CheckpointStore {
                 let message = format!(
                     "transactional id '{}' is in use: '{}' has progress that is not a copy's",
                     self.id,
-                    self.progress.topic()
+                    progress.topic()
                 );
                 let error = ToolError::new(ToolErrorKind::GroupInUse, message);
                 return Err(error.hint("choose another --txn"));
@@ -133,72 +128,49 @@ impl CheckpointStore {
         Ok(Saved { checkpoints, entries })
     }
 
-    /// Records that this copy is about to create its target.
-    pub fn claim(&mut self, from: &TopicName, to: &TopicName) -> Result<(), ToolError> {
-        let key = key_of(from, CLAIM);
-        self.progress.put(&key, Some(to.as_str()))?;
-        self.entries.insert(key, to.to_string());
-        Ok(())
-    }
+    /// Commits the copied records together with their source offsets. An idle copy sends nothing,
+    /// except at the start, where it renews the group's offsets.
+    pub fn commit(&mut self, copier: &mut Copier<'_>) -> Result<(), ToolError> {
+        let checkpoints = copier.checkpoint()?;
+        // Records must not be committed without the offset of each partition.
+        if checkpoints.len() < copier.ends.len() {
+            let target = copier.targets.values().next().expect("an assigned topic has a route");
+            return Err(target_deleted(&target.0));
+        }
 
-    /// Adds the checkpoints that have changed to the open transaction. Returns whether it needs a
-    /// commit. A run's first one always does, so that it renews the group's offsets.
-    pub fn put(
-        &mut self,
-        offsets: &[(TopicPartition, CommittedOffset)],
-        keeps_partitions: bool,
-    ) -> Result<bool, ToolError> {
-        let is_first = !std::mem::replace(&mut self.has_put, true);
-        let mut has_changed = false;
-        for (tp, committed) in offsets {
-            let claim = key_of(&tp.topic, CLAIM);
-            if is_first && self.entries.contains_key(&claim) {
-                self.progress.put(&claim, None)?;
-                self.entries.remove(&claim);
-            }
-
+        let mut offsets = Vec::new();
+        for (tp, (offset, offset_map)) in checkpoints {
+            let (_, route) = &copier.writers[&tp.topic];
+            // Store both topic ids, because a topic may be recreated before the commit.
+            let checkpoint = CopyCheckpoint {
+                to: route.to.clone(),
+                target: offset_map.target,
+                source: offset_map.topic,
+                end_min: Some(offset_map.end_min()).filter(|end| *end > Offset::ZERO),
+                filter_hash: self.filter_hash,
+            };
             let stored = StoredCheckpoint {
-                offset: committed.offset.get(),
-                leader_epoch: committed.epoch.map(LeaderEpoch::get),
-                target: committed.metadata.clone(),
-                keeps_partitions,
+                offset: offset.get(),
+                leader_epoch: offset_map.epoch.map(LeaderEpoch::get),
+                target: checkpoint.to_string(),
+                keeps_partitions: route.keeps_partitions,
                 is_in_group: self.has_group,
             };
-            let key = key_of(&tp.topic, tp.partition);
             let value = serde_json::to_string(&stored).expect("the fields are plain values");
-            if self.entries.get(&key) != Some(&value) {
-                self.progress.put(&key, Some(&value))?;
-                self.entries.insert(key, value);
-                has_changed = true;
-            }
+            copier.job.put(&key_of(&tp.topic, tp.partition), Some(&value))?;
+            let metadata = stored.target;
+            offsets.push((tp, CommittedOffset { offset, epoch: offset_map.epoch, metadata }));
         }
-        Ok(is_first || has_changed)
-    }
 
-    /// Commits the open transaction, with `offsets` for the group, and begins the next one.
-    pub fn commit(
-        &self,
-        producer: &Producer,
-        stall: &StallMonitor<'_>,
-        offsets: &[(TopicPartition, CommittedOffset)],
-    ) -> Result<(), ToolError> {
-        let committed = stall.wait_for_all(async {
-            if self.has_group {
-                producer.send_offsets(&GroupMetadata::of_group(&self.id), offsets).await?;
-            }
-            producer.commit().await?;
-            producer.begin().await
-        });
-        Ok(committed??)
+        let is_first = !std::mem::replace(&mut self.has_put, true);
+        if self.has_group && (is_first || copier.job.is_open()) {
+            copier.job.send_offsets(&self.id, &offsets)?;
+        }
+        copier.job.commit()
     }
 }
 
 impl Saved {
-    /// Returns whether a run was about to create `to`, and has stored no checkpoint since.
-    pub fn claims(&self, from: &TopicName, to: &TopicName) -> bool {
-        self.entries.get(&key_of(from, CLAIM)).is_some_and(|target| target == to.as_str())
-    }
-
     /// Returns whether the records of `from` have kept their partition. A group's offsets alone do
     /// not say.
     pub fn keeps_partitions(&self, from: &TopicName) -> Option<bool> {

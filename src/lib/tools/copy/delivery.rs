@@ -17,9 +17,6 @@ pub(super) struct DeliveryState {
     /// Maps target partitions to source partitions, for routes that keep partitions.
     pub sources: BTreeMap<TopicPartition, TopicPartition>,
     pub offset_maps: BTreeMap<TopicPartition, OffsetMap>,
-    /// The topic with the progress, whose records are not counted.
-    pub progress_topic: Option<TopicName>,
-    pub stored: u64,
     /// The first error of each target topic.
     pub failures: BTreeMap<TopicName, ToolError>,
     /// The target partition and source offset of the first failed record.
@@ -30,10 +27,6 @@ pub(super) struct DeliveryState {
 
 impl DeliveryState {
     pub fn on_delivery(&mut self, deliveries: &DeliveryReport) {
-        // If the progress is not delivered, the commit fails.
-        if self.progress_topic.as_ref() == Some(&deliveries.tp().topic) {
-            return;
-        }
         let failed = match deliveries.outcome() {
             Ok(_) => self.on_acknowledged(deliveries).err(),
             Err(error) => {
@@ -50,7 +43,6 @@ impl DeliveryState {
     /// Updates the offset map. Fails if the target reuses offsets, as after an unclean election;
     /// the loss cannot be detected later.
     fn on_acknowledged(&mut self, deliveries: &DeliveryReport) -> Result<(), ToolError> {
-        self.stored += deliveries.records_count();
         let Some(tp) = self.sources.get(deliveries.tp()) else { return Ok(()) };
         let offset_map = self.offset_maps.entry(tp.clone()).or_default();
         for (tag, target) in deliveries.offsets() {

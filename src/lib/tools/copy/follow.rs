@@ -6,14 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::progress::{ProgressStore, is_recoverable};
-use super::resume::{CopyPlan, ResumeError, partitions_of};
+use super::resume::{CopyParams, CopyPlan, ResumeError, partitions_of};
 use super::{Copier, CopyOutcome, Transform, target_deleted};
-use crate::client::{ClientError, Position, TopicInfo};
+use crate::client::{ClientError, Position};
 use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
-use crate::tools::{CancellationToken, ToolError, ToolErrorKind};
-use crate::types::Offset;
-use crate::types::backoff::OUTAGE;
+use crate::tools::{CancellationToken, Side, ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicId};
 
 /// How often both topics' metadata is fetched.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
@@ -44,8 +42,8 @@ impl<'a> CopyPlan<'a> {
             }
             match outcome {
                 Ok(CopyOutcome::Yielded) => {}
-                Ok(outcome) => return Ok((outcome, incomplete)),
-                Err(error) => self.recover(copier, error, cancellation)?,
+                Ok(outcome) => return Ok((outcome, incomplete.or_else(|| self.source_outage()))),
+                Err(error) => self.recover(copier, error)?,
             }
         }
     }
@@ -54,18 +52,31 @@ impl<'a> CopyPlan<'a> {
     fn copy_some(
         &mut self,
         copier: &mut Copier<'a>,
-        transform: Option<&mut (dyn Transform + '_)>,
+        mut transform: Option<&mut (dyn Transform + '_)>,
         cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
-        let until = self.params.follows.then(|| Instant::now() + DISCOVERY_INTERVAL);
-        let outcome = copier.run_until(cancellation, until, transform, on_progress)?;
-        if !copier.recreated.is_empty() || !copier.take_deleted().is_empty() {
-            return Err(self.source_deleted());
-        }
-        if outcome != CopyOutcome::Yielded {
-            copier.commit()?;
-        }
+        let due = Instant::now() + DISCOVERY_INTERVAL;
+        let until = self.params.follows.then_some(due);
+        let outcome = loop {
+            let outcome = copier.run_until(
+                cancellation,
+                until,
+                transform.as_deref_mut(),
+                &mut *on_progress,
+            )?;
+            if !copier.recreated.is_empty() || !copier.take_deleted().is_empty() {
+                return Err(self.source_deleted());
+            }
+            match &mut self.store {
+                Some(store) => store.commit(copier)?,
+                None if outcome == CopyOutcome::Yielded => {}
+                None => drop(copier.checkpoint()?),
+            }
+            if outcome != CopyOutcome::Yielded || until.is_some_and(|due| Instant::now() >= due) {
+                break outcome;
+            }
+        };
 
         copier.refresh_targets(BEST_EFFORT_TIMEOUT);
         if !copier.topics_with_deleted_target().is_empty() {
@@ -105,102 +116,57 @@ impl<'a> CopyPlan<'a> {
         Ok(())
     }
 
-    /// Replaces the copier of a transactional copy that follows its source, once the brokers allow
-    /// that. Returns any other copy's `error`, and one that would only occur again.
-    fn recover(
-        &mut self,
-        copier: &mut Copier<'a>,
-        mut error: ToolError,
-        cancellation: &CancellationToken,
-    ) -> Result<(), ToolError> {
-        let (Some(store), true) = (&copier.checkpoint_store, self.params.follows) else {
-            return Err(error);
-        };
-        let id = store.id.clone();
-        let progress = store.progress.for_same_run();
-        let mut reported = String::new();
+    /// Resumes from the checkpoints after `error`, if the job can get past it.
+    fn recover(&mut self, copier: &mut Copier<'a>, mut error: ToolError) -> Result<(), ToolError> {
+        let target_id = copier.target(self.params.from);
         loop {
-            let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &error.kind
-            else {
-                return Err(error);
-            };
-            if !is_recoverable(cause) {
-                return Err(error);
-            }
-            // The delay also gives a run that has just fenced this one time to announce itself.
-            let delay = async { tokio::time::timeout(OUTAGE, cancellation.cancelled()).await };
-            if self.to.wait(delay).is_ok() {
-                return Err(error);
-            }
-
-            let is_superseded = progress.is_superseded(self.to, self.reporter);
-            if let Ok(true) = is_superseded {
-                return Err(superseded(id));
-            }
-            if error.message != reported {
-                self.reporter.warn(&format!("{error}; resuming from the last commit"));
-                reported = error.message;
-            }
-            let restarted = match is_superseded {
-                Ok(_) => self.restart(copier, &id, progress.for_same_run()),
-                Err(error) => Err(error),
-            };
-            match restarted {
+            copier.job.recover(error)?;
+            error = match self.resume(copier, target_id) {
                 Ok(()) => return Ok(()),
-                Err(next) => error = next,
-            }
+                Err(ResumeError::Client(error)) => error.into(),
+                Err(ResumeError::Tool(error)) => error,
+                Err(ResumeError::OtherTarget { .. } | ResumeError::FilterChanged(_)) => {
+                    copier.job.progress().superseded()
+                }
+            };
         }
     }
 
-    fn restart(
+    fn resume(
         &mut self,
         copier: &mut Copier<'a>,
-        id: &str,
-        progress: ProgressStore,
-    ) -> Result<(), ToolError> {
-        let source = self.from.wait(self.from.client.refresh_topic(self.params.from, false))?;
+        target_id: Option<TopicId>,
+    ) -> Result<(), ResumeError> {
+        let CopyParams { from, to, .. } = self.params;
+        let source = self.from.wait(self.from.client.refresh_topic(from, false))?;
         if source.id != self.source.id {
-            return Err(self.source_deleted());
+            return Err(self.source_deleted().into());
         }
-        let target = self.current_target(copier)?;
+        let target = match self.to.wait(self.to.client.refresh_topic(to, false)) {
+            Ok(target) if target.id == target_id => target,
+            Ok(_) | Err(ClientError::UnknownTopic { .. }) => return Err(target_deleted(to).into()),
+            Err(error) => return Err(error.into()),
+        };
         self.source = source;
         self.existing_target = Some(target.clone());
-        self.has_checkpoints = true;
+        self.resumes = true;
 
-        let mut store = self.checkpoint_store(id, progress);
-        store.replicas = copier.checkpoint_store.as_ref().and_then(|store| store.replicas);
-        let mut next = self.new_copier(Some(store))?.with_totals_of(copier);
-        if let Err(error) = self.start(&mut next, &target) {
-            next.abort();
-            return Err(match error {
-                ResumeError::Client(error) => error.into(),
-                ResumeError::Tool(error) => error,
-                ResumeError::OtherTarget { .. } | ResumeError::FilterChanged(_) => {
-                    superseded(id.to_owned())
-                }
-            });
-        }
-        next.split_keys = copier.split_keys.take();
-        *copier = next;
-        Ok(())
+        copier.clear();
+        self.load_checkpoints(copier)?;
+        self.start(copier, &target).map(drop)
     }
 
-    fn current_target(&self, copier: &Copier<'a>) -> Result<TopicInfo, ToolError> {
-        let to = self.params.to;
-        match self.to.wait(self.to.client.refresh_topic(to, false)) {
-            Ok(target) if target.id == copier.target(self.params.from) => Ok(target),
-            Ok(_) | Err(ClientError::UnknownTopic { .. }) => Err(target_deleted(to)),
-            Err(error) => Err(error.into()),
-        }
+    /// Returns why a copy that ends now may lack records, if it cannot read its source.
+    fn source_outage(&self) -> Option<ToolError> {
+        let notice =
+            self.reporter.status()?.outage(Side::Source).filter(|_| self.params.follows)?;
+        let message =
+            format!("interrupted during an outage, so the copy may be incomplete: {notice}");
+        Some(ToolError::new(ToolErrorKind::Cancelled, message))
     }
 
     fn source_deleted(&self) -> ToolError {
         let message = format!("source topic '{}' was deleted during the run", self.params.from);
         ToolError::new(ToolErrorKind::SourceDeleted, message)
     }
-}
-
-fn superseded(transactional_id: String) -> ToolError {
-    let message = format!("another run with transactional id '{transactional_id}' has taken over");
-    ToolError { message, ..ClientError::Fenced { transactional_id }.into() }
 }

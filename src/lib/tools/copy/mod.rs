@@ -2,7 +2,6 @@
 //!
 //! The copy stops at the first record that cannot be delivered, so the target never has a gap.
 
-mod burst;
 mod checkpoints;
 mod delivery;
 mod follow;
@@ -24,30 +23,25 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::client::{
-    Acks, ClientError, Cluster, CommittedOffset, Consumer, DeliveryReport, ErrorCode, Event,
-    Position, Producer, TopicInfo, TopicWriter, Topics,
+    Acks, ClientError, Cluster, Consumer, DeliveryReport, ErrorCode, Event, Position, TopicInfo,
+    TopicWriter, Topics,
 };
 use crate::tools::admin::expiry::ExpiryCheck;
-use crate::tools::checkpoint::CopyCheckpoint;
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{self, NO_LEADER_TIMEOUT};
+use crate::tools::write::job::{Guarantee, Job, JobParams, Totals};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition};
-pub(super) use burst::Burst;
-use checkpoints::CheckpointStore;
 use delivery::{DeliveryState, lock};
 pub use group::check_checkpoint_group;
 use schema_ids::SchemaIdCheck;
 pub use schemas::check_schema_conflicts;
 use split_keys::SplitKeyCheck;
-use stall::StallMonitor;
-pub(super) use write::push;
+use write::send;
 pub use write::{Transform, Transformed};
 
 /// The longest wait for records in one poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
-/// How long a transaction stays open. `read_committed` consumers of the target lag by this much.
-pub(super) const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// Client properties that a copy needs to preserve order, avoid duplicates, skip aborted records
 /// and resume at the log start.
 pub const CLIENT_PROPERTIES: &[(&str, &str)] = &[
@@ -84,7 +78,7 @@ pub struct Copier<'a> {
     from: Endpoint<'a>,
     to: Endpoint<'a>,
     consumer: Consumer,
-    producer: Producer,
+    job: Job<'a>,
     writers: BTreeMap<TopicName, (TopicWriter, Route)>,
     /// The target of each source topic, with its topic id at the time the route was added.
     targets: BTreeMap<TopicName, (TopicName, Option<TopicId>)>,
@@ -95,21 +89,14 @@ pub struct Copier<'a> {
     ends: BTreeMap<TopicPartition, Option<Offset>>,
     /// Partitions that have not reached their end offset.
     open: BTreeSet<TopicPartition>,
-    /// Whether any partition was assigned without an end offset (follow mode).
+    /// Whether the partitions have no end offsets.
     follows: bool,
+    /// Whether the last poll returned nothing.
+    is_idle: bool,
     /// Source topics that were deleted in follow mode.
     deleted_topics: BTreeSet<TopicName>,
     /// Source topics that were recreated in follow mode.
     pub(super) recreated: BTreeSet<TopicName>,
-    /// The total size of the keys and values sent.
-    pub bytes: u64,
-    burst: Burst,
-    /// Gets the source offsets in each transaction. `None` without transactions.
-    checkpoint_store: Option<CheckpointStore>,
-    committed_at: Instant,
-    /// The numbers of records and bytes as of the last commit.
-    committed_totals: (u64, u64),
-    stall: StallMonitor<'a>,
     /// `None` if the user accepts a loss of records.
     expiry: Option<ExpiryCheck>,
     /// `None` unless the target has another schema registry.
@@ -122,58 +109,57 @@ pub struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    /// Creates the consumer and the producer.
-    ///
-    /// With a `checkpoint_store`, each transaction also commits the source offsets to it. The copy
-    /// is then exactly-once across restarts. This fences earlier runs and loads their checkpoints.
+    /// Creates the consumer and the job.
     fn new(
-        from: Endpoint<'a>,
-        to: Endpoint<'a>,
-        mut checkpoint_store: Option<CheckpointStore>,
+        (from, to): (Endpoint<'a>, Endpoint<'a>),
+        guarantee: Guarantee,
+        follows: bool,
+        cancellation: &CancellationToken,
         reporter: &'a dyn Reporter,
     ) -> Result<Copier<'a>, ToolError> {
-        let progress_topic = checkpoint_store.as_ref().map(|store| store.progress.topic().clone());
-        let delivery_state =
-            Arc::new(Mutex::new(DeliveryState { progress_topic, ..DeliveryState::default() }));
+        let delivery_state = Arc::new(Mutex::new(DeliveryState::default()));
         let shared = Arc::clone(&delivery_state);
-        let take = move |deliveries: &DeliveryReport| lock(&shared).on_delivery(deliveries);
-        let producer = match &checkpoint_store {
-            Some(store) => to.wait(Producer::transactional(to.client, &store.id, take))?,
-            None => to.enter(|| Producer::gapless(to.client, take)),
-        };
-        let consumer = from.enter(|| Consumer::new(from.client));
-        if let Some(store) = &mut checkpoint_store
-            && let Err(error) = store.open(to, &producer, reporter)
-        {
-            let _ = to.wait(producer.close());
-            return Err(error);
-        }
+        let on_delivery =
+            Arc::new(move |report: &DeliveryReport| lock(&shared).on_delivery(report));
+        let mut job = Job::new(to, JobParams { guarantee, follows, on_delivery }, reporter)?;
+        job.cancellation = Some(cancellation.clone());
         Ok(Copier {
             from,
             to,
-            consumer,
-            stall: StallMonitor::new(to, producer.retry_status(), reporter),
-            producer,
+            consumer: from.enter(|| Consumer::new(from.client)),
+            job,
             writers: BTreeMap::new(),
             targets: BTreeMap::new(),
             without_target: BTreeSet::new(),
             delivery_state,
             ends: BTreeMap::new(),
             open: BTreeSet::new(),
-            follows: false,
+            follows,
+            is_idle: false,
             deleted_topics: BTreeSet::new(),
             recreated: BTreeSet::new(),
-            bytes: 0,
-            burst: Burst::default(),
-            checkpoint_store,
-            committed_totals: (0, 0),
-            committed_at: Instant::now(),
             expiry: Some(ExpiryCheck::default()),
             schema_ids: None,
             split_keys: None,
             incomplete: BTreeMap::new(),
             reporter,
         })
+    }
+
+    /// Forgets all partitions and routes, after the job has restarted.
+    fn clear(&mut self) {
+        self.consumer = self.from.enter(|| Consumer::new(self.from.client));
+        *lock(&self.delivery_state) = DeliveryState::default();
+        self.writers.clear();
+        self.targets.clear();
+        self.without_target.clear();
+        self.ends.clear();
+        self.open.clear();
+        self.deleted_topics.clear();
+        self.recreated.clear();
+        if let Some(expiry) = &mut self.expiry {
+            *expiry = ExpiryCheck::default();
+        }
     }
 
     /// Also copies records that are older than the target's retention, and only warns about those
@@ -204,22 +190,10 @@ impl<'a> Copier<'a> {
         std::mem::take(&mut self.incomplete)
     }
 
-    /// Carries over the record and byte counts of the copier that this one replaces.
-    pub(super) fn with_totals_of(mut self, earlier: &Copier<'_>) -> Copier<'a> {
-        let (records, bytes) = match earlier.checkpoint_store {
-            Some(_) => earlier.committed_totals,
-            None => (earlier.stored(), earlier.bytes),
-        };
-        self.bytes += bytes;
-        lock(&self.delivery_state).stored += records;
-        self.committed_totals = (records, bytes);
-        self
-    }
-
     /// Opens a writer for each route. The map is keyed by source topic.
     fn add_routes(&mut self, routes: &BTreeMap<TopicName, Route>) -> Result<(), ToolError> {
         for (topic, route) in routes {
-            let mut writer = self.to.wait(self.producer.topic(&route.to))?;
+            let mut writer = self.to.wait(self.job.producer().topic(&route.to))?;
             // A topic that gained partitions is already assigned, and its checkpoints refer to the
             // original target.
             if self.ends.keys().all(|tp| tp.topic != *topic) {
@@ -251,7 +225,6 @@ impl<'a> Copier<'a> {
         for (tp, _, end) in positions {
             self.open.insert(tp.clone());
             self.ends.insert(tp.clone(), *end);
-            self.follows |= end.is_none();
             match saved.get(tp) {
                 Some((_, offset_map)) => {
                     lock(&self.delivery_state).offset_maps.insert(tp.clone(), offset_map.clone())
@@ -270,7 +243,7 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    /// Copies records until the end offsets, the deadline or cancellation.
+    /// Copies records until the end offsets, the deadline, a due commit or cancellation.
     /// `on_progress` receives the number of acknowledged records.
     fn run_until(
         &mut self,
@@ -279,7 +252,6 @@ impl<'a> Copier<'a> {
         mut transform: Option<&mut (dyn Transform + '_)>,
         mut on_progress: impl FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
-        let mut idle = false;
         loop {
             if self.open.is_empty() && !self.follows {
                 return Ok(CopyOutcome::Done);
@@ -288,12 +260,9 @@ impl<'a> Copier<'a> {
                 return Ok(CopyOutcome::Yielded);
             }
             self.check()?;
-            if self.checkpoint_store.is_some() && self.committed_at.elapsed() >= COMMIT_INTERVAL {
-                self.commit()?;
-            }
-            on_progress(self.stored());
+            on_progress(self.totals().records);
 
-            let wait = if idle { POLL_TIMEOUT } else { Duration::ZERO };
+            let wait = if self.is_idle { POLL_TIMEOUT } else { Duration::ZERO };
             let Copier { from, consumer, .. } = self;
             let event = from.wait(async {
                 tokio::select! {
@@ -305,18 +274,17 @@ impl<'a> Copier<'a> {
             match event? {
                 None => {
                     // The source is idle, so send lingering batches now.
-                    self.producer.send_now();
-                    if idle {
+                    self.job.producer().send_now();
+                    if self.is_idle {
                         self.lower_truncated_ends();
                     }
-                    idle = true;
+                    self.is_idle = true;
                     self.pause_finished();
                 }
                 Some(Event::Records(fetched)) => {
-                    idle = false;
+                    self.is_idle = false;
                     self.write(&fetched, transform.as_deref_mut())?;
                     self.reached(fetched.tp(), fetched.next_offset());
-                    self.burst.flush_if_full(&self.producer, &self.stall)?;
                 }
                 Some(Event::Failed {
                     tp,
@@ -334,6 +302,9 @@ impl<'a> Copier<'a> {
                 }
                 // Only group members receive these events.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}
+            }
+            if self.job.is_commit_due() {
+                return Ok(CopyOutcome::Yielded);
             }
         }
     }
@@ -360,7 +331,7 @@ impl<'a> Copier<'a> {
     fn on_recreated(&mut self, tps: BTreeSet<TopicPartition>) -> Result<(), ToolError> {
         // The old offset maps do not apply to the new topic. Flush first, because
         // in-flight records still update them.
-        self.flush()?;
+        self.job.flush()?;
         lock(&self.delivery_state).offset_maps.retain(|tp, _| !tps.contains(tp));
         // A removed topic restarts from the beginning when it is added again.
         for tp in &tps - &self.partitions() {
@@ -495,9 +466,9 @@ impl<'a> Copier<'a> {
         lock(&self.delivery_state).first_undelivered.clone()
     }
 
-    /// Returns the number of acknowledged records.
-    pub fn stored(&self) -> u64 {
-        lock(&self.delivery_state).stored
+    /// Returns what was written.
+    pub fn totals(&self) -> Totals {
+        self.job.totals()
     }
 
     /// Fails if a delivery failed. Follow mode ignores failures for a deleted target, which is
@@ -525,14 +496,9 @@ impl<'a> Copier<'a> {
             .any(|source| self.without_target.contains(source) || self.has_recreated_target(source))
     }
 
-    /// Waits for all in-flight records.
-    fn flush(&self) -> Result<(), ToolError> {
-        Ok(self.stall.wait_for_all(self.producer.flush())??)
-    }
-
     /// Flushes, and returns the next source offset and the offset map of each partition.
     fn checkpoint(&mut self) -> Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>, ToolError> {
-        self.flush()?;
+        self.job.flush()?;
         self.check()?;
         let delivery_state = lock(&self.delivery_state);
         let has_failed = |source| {
@@ -551,41 +517,6 @@ impl<'a> Copier<'a> {
         Ok(checkpoints.collect_map())
     }
 
-    /// Flushes. With a transactional id, commits the records together with their source offsets
-    /// and begins the next transaction. An idle copy sends nothing.
-    fn commit(&mut self) -> Result<(), ToolError> {
-        let checkpoints = self.checkpoint()?;
-        let Some(store) = &mut self.checkpoint_store else { return Ok(()) };
-        let mut offsets = Vec::new();
-        let mut keeps_partitions = false;
-        for (tp, (offset, offset_map)) in checkpoints {
-            let Some((_, route)) = self.writers.get(&tp.topic) else { continue };
-            keeps_partitions = route.keeps_partitions;
-            // Store both topic ids, because a topic may be recreated before the commit.
-            let checkpoint = CopyCheckpoint {
-                to: route.to.clone(),
-                target: offset_map.target,
-                source: offset_map.topic,
-                end_min: Some(offset_map.end_min()).filter(|end| *end > Offset::ZERO),
-                filter_hash: store.filter_hash,
-            };
-            let metadata = checkpoint.to_string();
-            offsets.push((tp, CommittedOffset { offset, epoch: offset_map.epoch, metadata }));
-        }
-        // Records must not be committed without the offset of each partition.
-        if offsets.len() < self.ends.len() {
-            let target = self.targets.values().next().expect("an assigned topic has a route");
-            return Err(target_deleted(&target.0));
-        }
-
-        if store.put(&offsets, keeps_partitions)? {
-            store.commit(&self.producer, &self.stall, &offsets)?;
-            self.committed_at = Instant::now();
-            self.committed_totals = (self.stored(), self.bytes);
-        }
-        Ok(())
-    }
-
     /// Flushes after a failure and returns checkpoints for the delivered records. This requires
     /// idempotence: without it, records after a rejected one may have been written. Partitions
     /// whose target was truncated always restart at offset 0.
@@ -594,7 +525,7 @@ impl<'a> Copier<'a> {
     ) -> BTreeMap<TopicPartition, (Offset, OffsetMap)> {
         let mut is_gapless = false;
         if self.to.client.config().producer.is_idempotent() {
-            is_gapless = self.flush().is_ok();
+            is_gapless = self.job.flush().is_ok();
         }
 
         let delivery_state = lock(&self.delivery_state);
@@ -631,8 +562,8 @@ impl<'a> Copier<'a> {
 
     /// Closes the producer and aborts any open transaction. If that fails, the transaction times
     /// out on the broker.
-    pub fn abort(self) {
-        let _ = self.to.wait(self.producer.close());
+    pub fn close(self) {
+        let _ = self.job.close();
     }
 }
 

@@ -54,17 +54,6 @@ impl ProgressStore {
         }
     }
 
-    /// Returns a store that is not open, for another producer of this run.
-    pub(super) fn for_same_run(&self) -> ProgressStore {
-        ProgressStore {
-            tp: self.tp.clone(),
-            run_id: self.run_id.clone(),
-            started_at: self.started_at,
-            writer: None,
-            cancellation: self.cancellation.clone(),
-        }
-    }
-
     /// Returns the topic, whose delivery reports the producer's callback gets too.
     pub fn topic(&self) -> &TopicName {
         &self.tp.topic

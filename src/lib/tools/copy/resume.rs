@@ -11,7 +11,6 @@ use std::time::Duration;
 use super::checkpoints::{CheckpointStore, Checkpoints, Saved};
 use super::delivery::target_truncated;
 use super::group::check_checkpoint_group;
-use super::progress::ProgressStore;
 use super::split_keys::SplitKeyCheck;
 use super::{Copier, Route, is_same_cluster, source_truncated};
 use crate::client::{
@@ -25,6 +24,7 @@ use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::Watermarks;
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::time_range;
+use crate::tools::write::job::{Guarantee, ProgressStore};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
@@ -37,6 +37,8 @@ pub struct CopyParams<'a> {
     pub to: &'a TopicName,
     /// The transactional id, under which the checkpoints are stored.
     pub txn: Option<&'a str>,
+    /// Replaces the default topic of those checkpoints.
+    pub progress_topic: Option<&'a TopicName>,
     /// The offsets or times to copy.
     pub range: OffsetRange,
     /// Identifies the selection and the edits of records. `None` if all are copied as they are.
@@ -107,11 +109,15 @@ pub struct CopyPlan<'a> {
     pub existing_target: Option<TopicInfo>,
     /// Whether an earlier run with this transactional id copied the source into that target.
     pub resumes: bool,
+    /// Whether that target has no records, so that nothing in it can be duplicated.
+    pub has_empty_target: bool,
     /// Whether both topics are in one cluster.
     pub shares_cluster: bool,
     pub(super) params: CopyParams<'a>,
-    /// Whether earlier runs have left checkpoints. Without them, this run would copy records again.
-    pub(super) has_checkpoints: bool,
+    /// `None` without a transactional id.
+    pub(super) store: Option<CheckpointStore>,
+    /// The checkpoints that the next start resumes from.
+    saved: Saved,
     /// The metadata that the source's offsets belong to.
     pub(super) as_of: Arc<Cluster>,
     pub(super) from: Endpoint<'a>,
@@ -141,22 +147,35 @@ impl<'a> CopyPlan<'a> {
             source,
             existing_target: metadata.topics.get(params.to).cloned(),
             resumes: false,
+            has_empty_target: false,
             shares_cluster,
             params,
-            has_checkpoints: false,
+            // A group can have offsets only for topics of its own cluster.
+            store: params
+                .txn
+                .map(|id| CheckpointStore::new(id, shares_cluster, params.filter_hash)),
+            saved: Saved::default(),
             as_of,
             from,
             to,
             reporter,
         };
-        if let Some(id) = params.txn {
-            plan.check_earlier_runs(id)?;
+        if let Some(target) = &plan.existing_target {
+            let watermarks = to.watermarks(&partitions_of(target))?;
+            let is_empty = |tp| watermarks.of(&tp).is_some_and(|(start, end)| start == end);
+            plan.has_empty_target = partitions_of(target).into_iter().all(is_empty);
         }
+        plan.check_earlier_runs()?;
         Ok(plan)
     }
 
-    fn check_earlier_runs(&mut self, id: &str) -> Result<(), ResumeError> {
-        let CopyParams { from, to, .. } = self.params;
+    fn check_earlier_runs(&mut self) -> Result<(), ResumeError> {
+        let CopyParams { from, to, progress_topic, .. } = self.params;
+        let Some(store) = &self.store else { return Ok(()) };
+        let id = store.id.as_str();
+        if progress_topic == Some(to) || (self.shares_cluster && progress_topic == Some(from)) {
+            return Err(ToolError::invalid("--progress-topic needs a topic of its own").into());
+        }
         if self.shares_cluster {
             let is_own = |checkpoint: &str| {
                 checkpoint == to.as_str()
@@ -165,47 +184,23 @@ impl<'a> CopyPlan<'a> {
             check_checkpoint_group(self.to, ("--txn", id), |topic| topic == from, is_own)?;
         }
 
-        let saved =
-            self.checkpoint_store(id, ProgressStore::new(id)).peek(self.to, self.reporter)?;
+        let saved = store.peek(&ProgressStore::new(id, progress_topic), self.to, self.reporter)?;
         let other_target = self.other_target(&saved.checkpoints);
-        let Some(target) = &self.existing_target else {
-            if let Some(other) = other_target {
-                self.reporter.warn(&format!(
-                    "this transactional id tracked the copy of {from} to {other}, which this one \
-                     replaces; use one id per target"
-                ));
-            }
-            return Ok(());
-        };
-
-        // A run may have been killed between creating the target and its first checkpoint.
-        let was_created = saved.claims(from, to) && self.is_empty(target)?;
-        let matching = self.matching(saved.checkpoints);
-        self.check_filter(&matching)?;
-        self.has_checkpoints = matching.keys().any(|tp| tp.topic == *from);
-        self.resumes = self.has_checkpoints || was_created;
-        match other_target {
-            Some(other) if !self.resumes => Err(ResumeError::OtherTarget {
-                id: id.to_owned(),
-                from: from.clone(),
-                to: to.clone(),
-                other,
-            }),
-            Some(_) | None => Ok(()),
+        if self.existing_target.is_some() {
+            let matching = self.matching(saved.checkpoints);
+            self.check_filter(&matching)?;
+            self.resumes = matching.keys().any(|tp| tp.topic == *from);
         }
-    }
-
-    fn is_empty(&self, target: &TopicInfo) -> Result<bool, ClientError> {
-        let watermarks = self.to.watermarks(&partitions_of(target))?.require_all()?;
-        Ok(watermarks.end_offsets().all(|(_, end)| end == Offset::ZERO))
-    }
-
-    pub(super) fn checkpoint_store(&self, id: &str, progress: ProgressStore) -> CheckpointStore {
-        let mut store = CheckpointStore::new(id, progress);
-        store.filter_hash = self.params.filter_hash;
-        // A group can have offsets only for topics of its own cluster.
-        store.has_group = self.shares_cluster;
-        store
+        let Some(other) = other_target.filter(|_| !self.resumes) else { return Ok(()) };
+        if self.existing_target.is_some() && !self.has_empty_target {
+            let id = id.to_owned();
+            return Err(ResumeError::OtherTarget { id, from: from.clone(), to: to.clone(), other });
+        }
+        self.reporter.warn(&format!(
+            "this transactional id tracked the copy of {from} to {other}, which this one \
+             replaces; use one id per target"
+        ));
+        Ok(())
     }
 
     /// Waits until all selected records that the source has now can be read. Call it before the
@@ -230,34 +225,22 @@ impl<'a> CopyPlan<'a> {
     /// rejected transactional id leaves no target behind. `replicas` is the target's replication
     /// factor.
     pub fn copier(
-        &self,
+        &mut self,
         replicas: Option<i16>,
         cancellation: &CancellationToken,
     ) -> Result<Copier<'a>, ToolError> {
-        let store = self.params.txn.map(|id| {
-            let mut progress = ProgressStore::new(id);
-            progress.cancellation = Some(cancellation.clone());
-            let mut store = self.checkpoint_store(id, progress);
+        let CopyParams { txn, progress_topic, follows, .. } = self.params;
+        let progress = txn.map(|id| ProgressStore::new(id, progress_topic));
+        let guarantee = progress.map_or(Guarantee::Gapless, Guarantee::Resumable);
+        let mut copier =
+            Copier::new((self.from, self.to), guarantee, follows, cancellation, self.reporter)?;
+        if let Some(store) = &mut self.store {
             store.replicas = replicas;
-            store
-        });
-        let mut copier = self.new_copier(store)?;
-        if self.existing_target.is_none()
-            && let Some(store) = &mut copier.checkpoint_store
-        {
-            store.claim(self.params.from, self.params.to)?;
-            store.commit(&copier.producer, &copier.stall, &[])?;
         }
-        Ok(copier)
-    }
-
-    pub(super) fn new_copier(
-        &self,
-        store: Option<CheckpointStore>,
-    ) -> Result<Copier<'a>, ToolError> {
-        let cancellation = store.as_ref().and_then(|store| store.progress.cancellation.clone());
-        let mut copier = Copier::new(self.from, self.to, store, self.reporter)?;
-        copier.stall.cancellation = cancellation;
+        if let Err(error) = self.load_checkpoints(&mut copier) {
+            copier.close();
+            return Err(error);
+        }
         if self.params.allows_loss {
             copier.allow_loss();
         }
@@ -269,9 +252,13 @@ impl<'a> CopyPlan<'a> {
 
     /// Assigns the offsets that are left to `copier`, and returns their number. With a
     /// transactional id, also commits the first checkpoint.
-    pub fn start(&self, copier: &mut Copier<'_>, target: &TopicInfo) -> Result<i64, ResumeError> {
+    pub fn start(
+        &mut self,
+        copier: &mut Copier<'_>,
+        target: &TopicInfo,
+    ) -> Result<i64, ResumeError> {
         let CopyParams { from, txn, follows, .. } = self.params;
-        let saved = self.reload_checkpoints(copier)?;
+        let saved = std::mem::take(&mut self.saved);
         let checkpoints = &saved.checkpoints;
         self.check_filter(checkpoints)?;
         self.add_route(copier, &saved, target.partitions.len())?;
@@ -300,9 +287,9 @@ impl<'a> CopyPlan<'a> {
         }
         copier.assign(&positions, &offset_maps, &self.as_of)?;
 
-        if txn.is_some() {
+        if let Some(store) = &mut self.store {
             // The first checkpoint tells later runs that this copy owns the target.
-            copier.commit()?;
+            store.commit(copier)?;
         }
         Ok(total)
     }
@@ -331,7 +318,7 @@ impl<'a> CopyPlan<'a> {
         }
         let may_merge = (!keeps_partitions || edits_keys) && (source_count > 1 || follows);
         if may_merge && self.protects_compacted_target(copier)? {
-            copier.split_keys = Some(SplitKeyCheck::new(self.params.merges_keys));
+            copier.split_keys.get_or_insert_with(|| SplitKeyCheck::new(self.params.merges_keys));
         }
         let route = Route { to: to.clone(), keeps_partitions };
         Ok(copier.add_routes(&BTreeMap::from([(from.clone(), route)]))?)
@@ -389,19 +376,21 @@ impl<'a> CopyPlan<'a> {
 
     /// Reads the checkpoints again now that earlier producers are fenced. The last transaction of a
     /// previous run may just have committed.
-    fn reload_checkpoints(&self, copier: &Copier<'_>) -> Result<Saved, ToolError> {
+    pub(super) fn load_checkpoints(&mut self, copier: &mut Copier<'_>) -> Result<(), ToolError> {
         let CopyParams { from, to, .. } = self.params;
+        let Some(store) = &mut self.store else { return Ok(()) };
+        let mut saved = store.load(&mut copier.job, self.to, &self.source)?;
         // Checkpoints matter only if their target still exists.
-        let (Some(store), Some(_)) = (&copier.checkpoint_store, &self.existing_target) else {
-            return Ok(Saved::default());
-        };
-        let mut saved = store.load(self.to, &copier.producer, &self.source)?;
+        if self.existing_target.is_none() {
+            return Ok(());
+        }
         saved.checkpoints = self.matching(saved.checkpoints);
-        if self.has_checkpoints && saved.checkpoints.keys().all(|tp| tp.topic != *from) {
+        if self.resumes && saved.checkpoints.keys().all(|tp| tp.topic != *from) {
             let message = format!("the progress of the copy of {from} to {to} was deleted");
             return Err(ToolError::new(ToolErrorKind::StateTopic, message));
         }
-        Ok(saved)
+        self.saved = saved;
+        Ok(())
     }
 
     /// Returns the checkpoints that belong to the current source and target.

@@ -8,14 +8,14 @@ use std::sync::Mutex;
 use super::delivery::{DeliveryState, REPARTITIONED, lock};
 use super::schema_ids::SchemaIdCheck;
 use super::split_keys::SplitKeyCheck;
-use super::stall::StallMonitor;
-use super::{Burst, Copier, Route, source_truncated};
+use super::{Copier, Route, source_truncated};
 use crate::client::{
     ClientError, CompressedRecords, Compression, ConsumerRecord, Fetched, FetchedBatch, Header,
-    NO_TIMESTAMP, NewRecord, Producer, PushError, TopicWriter,
+    NO_TIMESTAMP, NewRecord, PushError, TopicWriter,
 };
 use crate::records::record::{HeaderView, InputRecord, RecordView};
 use crate::tools::admin::expiry::ExpiryCheck;
+use crate::tools::write::job::Job;
 use crate::tools::{Endpoint, ToolError, ToolErrorKind, offsets};
 use crate::types::{Offset, TopicPartition, WallMs};
 
@@ -59,11 +59,8 @@ struct FetchWriter<'c, 'a> {
     to: Endpoint<'a>,
     route: &'c Route,
     writer: &'c mut TopicWriter,
-    producer: &'c Producer,
-    stall: &'c StallMonitor<'a>,
+    job: &'c mut Job<'a>,
     delivery_state: &'c Mutex<DeliveryState>,
-    bytes: &'c mut u64,
-    burst: &'c mut Burst,
     expiry: &'c mut Option<ExpiryCheck>,
     /// Only a record that is older than all checked ones needs another check.
     oldest_checked: WallMs,
@@ -94,11 +91,8 @@ impl Copier<'_> {
             to: self.to,
             route,
             writer,
-            producer: &self.producer,
-            stall: &self.stall,
+            job: &mut self.job,
             delivery_state: &self.delivery_state,
-            bytes: &mut self.bytes,
-            burst: &mut self.burst,
             expiry: &mut self.expiry,
             oldest_checked: ExpiryCheck::checked_before(),
             split_keys: &mut self.split_keys,
@@ -127,11 +121,11 @@ impl Copier<'_> {
     ) -> Result<(), ToolError> {
         let tp = fetched.tp();
         if let Some(rewound) = fetched.rewound() {
-            if self.checkpoint_store.is_some() {
+            if self.job.is_transactional() {
                 return Err(source_truncated(tp, rewound.end));
             }
             // Records from before the truncation may still be in flight.
-            self.flush()?;
+            self.job.flush()?;
             if let Some(offset_map) = lock(&self.delivery_state).offset_maps.get_mut(tp) {
                 offset_map.rewind(rewound.start);
             }
@@ -161,6 +155,7 @@ impl FetchWriter<'_, '_> {
         let mut reusable = batch.compressed().filter(|records| self.is_worth_reusing(records));
         // While the batch may be reused, its records are only checked and counted.
         let mut held_count = 0;
+        let mut held_bytes = 0;
         let mut first_offset = None;
         let mut max_timestamp = NO_TIMESTAMP;
         let mut write = |record: &ConsumerRecord<'_>| -> Result<(), Stop> {
@@ -186,6 +181,8 @@ impl FetchWriter<'_, '_> {
                 let is_consecutive = (record.offset - first).get() == held_count as i64;
                 if is_consecutive && matches!(transformed, Ok(Transformed::Unchanged)) {
                     held_count += 1;
+                    held_bytes +=
+                        record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
                     max_timestamp = max_timestamp.max(record.timestamp.unwrap_or(NO_TIMESTAMP));
                     return Ok(());
                 }
@@ -211,22 +208,19 @@ impl FetchWriter<'_, '_> {
         let records = CompressedRecords { max_timestamp: max_timestamp.0, ..records };
         let partition = self.fetched.tp().partition;
         let is_complete = held_count as i64 == i64::from(records.records_count);
-        let source = (self.fetched.tp(), first_offset);
-        let is_reused = is_complete
-            && push_with(self.writer, (self.producer, self.stall), source, |writer, tag| {
-                writer.push_compressed(&records, partition, tag)
-            })
-            .map_err(Stop::Failed)?;
-        if !is_reused {
-            return self.push_first(batch, held_count);
+        if is_complete {
+            let tag = first_offset.get().unsigned_abs();
+            let sent =
+                self.job.send_compressed(self.writer, (&records, held_bytes), partition, tag);
+            if sent.map_err(Stop::Failed)? {
+                return Ok(());
+            }
         }
-        // One fetch can hold more small batches than a distant target accepts before the
-        // transaction or the delivery times out, so its speed must be known earlier.
-        self.burst.flush_if_full(self.producer, self.stall).map_err(Stop::Failed)
+        self.push_first(batch, held_count)
     }
 
     fn is_worth_reusing(&self, records: &CompressedRecords<'_>) -> bool {
-        let bytes_min = if self.burst.is_target_slow {
+        let bytes_min = if self.job.is_target_slow() {
             REUSED_SLOW_BYTES_MIN
         } else if records.compression == Compression::Gzip {
             REUSED_GZIP_BYTES_MIN
@@ -287,8 +281,8 @@ impl FetchWriter<'_, '_> {
         }
     }
 
-    /// Checks that the target would keep the record and that consumers can decode it, and counts
-    /// its bytes. `offset` is that of its source.
+    /// Checks that the target would keep the record and that consumers can decode it.
+    /// `offset` is that of its source.
     #[inline]
     fn admit(&mut self, new: &NewRecord<'_>, offset: Offset) -> Result<(), Stop> {
         let tp = self.fetched.tp();
@@ -320,9 +314,6 @@ impl FetchWriter<'_, '_> {
                 return Err(Stop::SchemaConflict(offset, reason));
             }
         }
-
-        *self.bytes += (new.key.map_or(0, <[u8]>::len) + new.value.map_or(0, <[u8]>::len)) as u64;
-        self.burst.add(new);
         Ok(())
     }
 
@@ -334,51 +325,27 @@ impl FetchWriter<'_, '_> {
         let has_moved = self.route.keeps_partitions && new.partition.is_none();
         let flag = if has_moved { REPARTITIONED } else { 0 };
         let position = (self.fetched.tp(), source.offset);
-        let pushed =
-            push_with(self.writer, (self.producer, self.stall), position, |writer, tag| {
-                writer.push(new, tag | flag)
-            });
-        pushed.map(drop).map_err(Stop::Failed)
+        send(self.job, self.writer, new, position, flag).map_err(Stop::Failed)
     }
 }
 
-/// Passes a record to the producer, and waits while its buffer is full. `tp` and `offset` are the
-/// record's position in the source.
-pub fn push(
-    writer: &mut TopicWriter,
-    waits: (&Producer, &StallMonitor<'_>),
-    new: &NewRecord<'_>,
-    tp: &TopicPartition,
-    offset: Offset,
-) -> Result<(), ToolError> {
-    push_with(writer, waits, (tp, offset), |writer, tag| writer.push(new, tag)).map(drop)
-}
-
-/// Repeats `push`, which gets the source offset as a tag, while the producer's buffer is full.
+/// Passes a record to the job. Its tag is its source offset with the bits of `flags`.
 #[inline]
-fn push_with<T>(
+pub(super) fn send(
+    job: &mut Job<'_>,
     writer: &mut TopicWriter,
-    (producer, stall): (&Producer, &StallMonitor<'_>),
+    new: &NewRecord<'_>,
     (tp, offset): (&TopicPartition, Offset),
-    push: impl Fn(&mut TopicWriter, u64) -> Result<T, PushError>,
-) -> Result<T, ToolError> {
-    loop {
-        match push(writer, offset.get().unsigned_abs()) {
-            Ok(pushed) => return Ok(pushed),
-            Err(PushError::Full { bytes_len }) => {
-                stall.wait_for_some(producer.wait_for_capacity(bytes_len))?
-            }
-            Err(PushError::Closed) => return Err(writer.close_reason().into()),
-            Err(error) => {
-                let message = format!("{tp} offset {offset}: {error}");
-                let PushError::TooLarge { bytes_len, bytes_max } = error else {
-                    return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
-                };
-                let error = ClientError::RecordTooLarge { bytes_len, bytes_max };
-                return Err(ToolError::new(ToolErrorKind::Client(Box::new(error)), message));
-            }
-        }
-    }
+    flags: u64,
+) -> Result<(), ToolError> {
+    let Err(error) = job.send(writer, new, offset.get().unsigned_abs() | flags)? else {
+        return Ok(());
+    };
+    let message = format!("{tp} offset {offset}: {error}");
+    let PushError::TooLarge { bytes_len, bytes_max } = error else {
+        return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
+    };
+    Err(ToolError { message, ..ClientError::RecordTooLarge { bytes_len, bytes_max }.into() })
 }
 
 fn headers_of<'r>(record: &'r InputRecord<'_>) -> Vec<Header<'r>> {

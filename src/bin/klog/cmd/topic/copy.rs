@@ -21,7 +21,7 @@ use serde_json::json;
 
 use self::args::CopyArgs;
 pub use self::args::{SafetyArgs, SourceWaitArgs};
-pub use self::clusters::{Clusters, client_config, connect};
+pub use self::clusters::{Clusters, UNLIMITED_DELIVERY, client_config, connect};
 use self::deletions::Deletions;
 use self::target::{APPEND_HINT, NewTarget};
 use self::transform::{RecordTransform, Registries};
@@ -85,6 +85,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let from = name(&args.from)?;
     let to = name(&args.to)?;
+    let progress_topic = args.progress_topic.as_deref().map(name).transpose()?;
     if from == to && args.to_cluster.is_none() {
         return Err(Failure::usage("cannot copy a topic to itself").into());
     }
@@ -108,6 +109,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         from: &from,
         to: &to,
         txn: args.txn.as_deref(),
+        progress_topic: progress_topic.as_ref(),
         range: filter.range,
         filter_hash: filter.hash,
         edits_keys: filter.pipeline.map.is_some() || registries.are_different(),
@@ -216,9 +218,11 @@ fn copy_records<'a>(
     let stage = transform.as_mut().map(|transform| transform as &mut dyn Transform);
     let copied = plan.run(&mut copier, stage, &shutdown, &mut |stored| progress.set(stored));
     progress.clear();
+    let totals = copier.totals();
+    copier.close();
     let (outcome, gap) = match copied {
         Ok(copied) => copied,
-        Err(error) => return Err(abort(copier, error, params, out).into()),
+        Err(error) => return Err(explain_failure(error, totals.records, params, out).into()),
     };
 
     // A signal is the normal end of --follow.
@@ -230,21 +234,23 @@ fn copy_records<'a>(
             Some(_) => failure.hint("run the same command again to resume"),
             None => failure.hint(format!(
                 "{}; only a copy with --txn can resume",
-                describe_leftovers(to, None, copier.stored())
+                describe_leftovers(to, None, totals.records)
             )),
         }
     });
     let seconds = start_time.elapsed().as_secs_f64();
     let incomplete = interrupted.or(gap.map(Failure::from));
-    print_summary(from, to, [copier.stored(), copier.bytes], seconds, incomplete, out)
+    print_summary(from, to, [totals.records, totals.bytes], seconds, incomplete, out)
 }
 
-/// Aborts a failed copy and says what it has left in the target. Returns the error to report.
-fn abort(copier: Copier<'_>, error: ToolError, params: CopyParams<'_>, out: Output) -> ToolError {
+/// Says what a failed copy has left in the target. Returns the error to report.
+fn explain_failure(
+    error: ToolError,
+    stored_count: u64,
+    params: CopyParams<'_>,
+    out: Output,
+) -> ToolError {
     let CopyParams { to, txn, .. } = params;
-    let stored_count = copier.stored();
-    copier.abort();
-
     if let Some(ClientError::TopicRecreated { .. }) = error.client_error() {
         return error.hint(format!(
             "to copy the recreated topic, first run 'klog topic delete {to}'; {APPEND_HINT}"

@@ -42,6 +42,12 @@ struct RedriveArgs {
     /// Also replace newer state in a compacted target
     #[arg(long)]
     overwrite: bool,
+    /// Store which records were sent in this topic
+    ///
+    /// It is created if it is missing, and its name is also the transactional id. Every run must
+    /// name it. Defaults to __klog-redrive-TOPIC.
+    #[arg(long, value_name = "TOPIC", hide_short_help = true)]
+    progress_topic: Option<String>,
     #[command(flatten)]
     wait: SourceWaitArgs,
     #[command(flatten)]
@@ -160,6 +166,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let topic = name(&args.topic)?;
     let to = args.to.as_deref().map(name).transpose()?;
+    let progress_topic = args.progress_topic.as_deref().map(name).transpose()?;
 
     let session = connect(ctx)?;
     let only = narrow(&mut filter.pipeline, &session, topic.as_str())?;
@@ -179,6 +186,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         ends: None,
         again: args.again,
         overwrite: args.overwrite,
+        progress_topic,
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
     if !out.json {

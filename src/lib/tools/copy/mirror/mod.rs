@@ -29,6 +29,7 @@ use crate::tools::checkpoint::{CHECKPOINT_RETENTION, METADATA_BYTES_MAX};
 use crate::tools::copy::{Copier, CopyOutcome, Route, is_same_cluster, source_gap, target_deleted};
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{self, Watermarks, is_unknown_topic};
+use crate::tools::write::job::Guarantee;
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 pub use plan::PlanEvent;
@@ -494,20 +495,17 @@ impl<'a> Mirror<'a> {
         Ok(target)
     }
 
-    fn copier(
-        &self,
-        topics: &[TopicInfo],
-        start_offsets: &StartOffsets,
-    ) -> Result<Copier<'_>, ToolError> {
-        let mut copier = Copier::new(self.from, self.to, None, self.reporter)?;
-        if self.options.allows_loss {
+    fn copier(&self, cancellation: &CancellationToken) -> Result<Copier<'_>, ToolError> {
+        let MirrorOptions { follows, allows_loss, keeps_schema_ids, .. } = self.options;
+        let ends = (self.from, self.to);
+        let mut copier =
+            Copier::new(ends, Guarantee::Gapless, follows, cancellation, self.reporter)?;
+        if allows_loss {
             copier.allow_loss();
         }
-        if !self.options.keeps_schema_ids {
+        if !keeps_schema_ids {
             copier.check_schema_ids();
         }
-        copier.add_routes(&routes(topics))?;
-        copier.assign(&start_offsets.positions, &start_offsets.saved, &start_offsets.as_of)?;
         Ok(copier)
     }
 
@@ -519,7 +517,7 @@ impl<'a> Mirror<'a> {
         failed: &mut Copier<'_>,
         select: TopicSelector<'_>,
         rejections: &mut BTreeMap<Option<(TopicPartition, u64)>, u32>,
-    ) -> Option<(Copier<'_>, Checkpoints)> {
+    ) -> Option<Checkpoints> {
         let undelivered = failed.first_undelivered()?;
         // Without idempotence each retry causes duplicates, so all records share one retry limit.
         let record = self.to.client.config().producer.is_idempotent().then_some(undelivered);
@@ -546,12 +544,12 @@ impl<'a> Mirror<'a> {
         }
     }
 
-    /// Commits the progress of the failed copier and creates a new one.
+    /// Commits the progress of the failed copier and starts it again.
     fn restart(
         &self,
         failed: &mut Copier<'_>,
         select: TopicSelector<'_>,
-    ) -> Result<(Copier<'_>, Checkpoints), ToolError> {
+    ) -> Result<Checkpoints, ToolError> {
         let delivered = failed.checkpoint_after_failure();
         self.commit(&delivered)?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
@@ -571,8 +569,9 @@ impl<'a> Mirror<'a> {
                 *saved = complete;
             }
         }
-        let copier = self.copier(&topics, &start_offsets)?;
-        Ok((copier.with_totals_of(failed), start_offsets.saved))
+        failed.job.restart()?;
+        failed.clear();
+        start(failed, &topics, start_offsets)
     }
 
     /// Copies records until the end offsets or cancellation. Follow mode uses `select` to discover
@@ -586,9 +585,9 @@ impl<'a> Mirror<'a> {
         mut on_progress: impl FnMut(u64),
     ) -> Result<MirrorSummary, ToolError> {
         let select = self.options.follows.then_some(select);
-        let mut copier = self.copier(topics, &start_offsets)?;
+        let mut copier = self.copier(cancellation)?;
         let began = Instant::now();
-        let mut checkpoints = start_offsets.saved;
+        let mut checkpoints = start(&mut copier, topics, start_offsets)?;
         let mut synced = BTreeSet::new();
         let mut is_behind = false;
         let mut rejections = BTreeMap::new();
@@ -609,7 +608,7 @@ impl<'a> Mirror<'a> {
                 && let Some(restart) =
                     self.retry_rejected(error, &mut copier, select, &mut rejections)
             {
-                (copier, checkpoints) = restart;
+                checkpoints = restart;
                 continue;
             }
 
@@ -631,9 +630,11 @@ impl<'a> Mirror<'a> {
                 self.check_for_loop(&copier, &checkpoints)?;
             }
         };
+        let totals = copier.totals();
+        copier.close();
         Ok(MirrorSummary {
-            records: copier.stored(),
-            bytes: copier.bytes,
+            records: totals.records,
+            bytes: totals.bytes,
             groups: synced.len(),
             elapsed: began.elapsed(),
             is_incomplete: outcome == CopyOutcome::Cancelled && !self.options.follows,
@@ -889,6 +890,17 @@ pub fn require_distinct_clusters(source: &Cluster, target: &Cluster) -> Result<(
     Ok(())
 }
 
+/// Assigns the topics to the copier, and returns their checkpoints.
+fn start(
+    copier: &mut Copier<'_>,
+    topics: &[TopicInfo],
+    offsets: StartOffsets,
+) -> Result<Checkpoints, ToolError> {
+    copier.add_routes(&routes(topics))?;
+    copier.assign(&offsets.positions, &offsets.saved, &offsets.as_of)?;
+    Ok(offsets.saved)
+}
+
 /// Routes each partition to the same topic name and partition number.
 fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
     topics
@@ -900,7 +912,7 @@ fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
 /// Returns whether the target might accept the record with different topic configs.
 fn is_rejected_by_config(error: &ToolError) -> bool {
     use ErrorCode::{InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
-    let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &error.kind else {
+    let Some(cause) = error.client_cause() else {
         return matches!(error.kind, ToolErrorKind::RecordExpired);
     };
     matches!(

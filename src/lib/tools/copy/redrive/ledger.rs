@@ -6,25 +6,20 @@
 
 use std::ops::Range;
 
-use super::{cannot_redrive, read_records};
-use crate::client::{Isolation, TopicInfo};
-use crate::records::error::Context as _;
+use super::cannot_redrive;
+use crate::client::TopicInfo;
 use crate::records::text::list_of;
-use crate::tools::admin::state_topics::LEDGER_PREFIX;
-use crate::tools::copy::progress::{create_compacted, topic_exists};
-use crate::tools::read::range_reader::Ranges;
-use crate::tools::{Endpoint, Reporter, ToolError};
-use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition};
+use crate::tools::ToolError;
+use crate::tools::write::job::Entries;
+use crate::types::{Offset, RecordCount, TopicName};
 
 /// Keeps a value below 400 KB even if every second offset was sent.
 const BLOCK_OFFSETS: i64 = 16_384;
-/// The part of the topic's name that fits into the ledger's name, together with a checksum.
-const NAME_BYTES_MAX: usize = 220;
 
 /// The offsets that have been sent from one topic.
 pub struct Ledger {
-    /// The ledger topic's only partition. The topic's name is also the transactional id.
-    pub tp: TopicPartition,
+    /// The ledger's own topic.
+    pub topic: TopicName,
     /// The dead-letter topic's id, or `-` if the brokers report none.
     topic_id: String,
     /// By partition index.
@@ -32,84 +27,35 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Returns an empty ledger for a dead-letter topic.
-    pub fn of(source: &TopicInfo) -> Ledger {
-        let name = match source.name.as_str().split_at_checked(NAME_BYTES_MAX) {
-            Some((start, rest)) => {
-                let mut checksum = flate2::Crc::new();
-                checksum.update(rest.as_bytes());
-                format!("{LEDGER_PREFIX}{start}-{:08x}", checksum.sum())
-            }
-            None => format!("{LEDGER_PREFIX}{}", source.name),
-        };
-        let topic = TopicName::new(&name).expect("the parts are valid and short enough");
-        Ledger {
-            tp: TopicPartition { topic, partition: PartitionIndex::new(0).expect("not negative") },
+    /// Parses the entries that `topic` holds for a dead-letter topic.
+    pub fn of(
+        source: &TopicInfo,
+        topic: &TopicName,
+        entries: &Entries,
+    ) -> Result<Ledger, ToolError> {
+        let mut ledger = Ledger {
+            topic: topic.clone(),
             topic_id: source.id.map_or_else(|| "-".to_owned(), |id| id.to_string()),
             sent: vec![OffsetSet::default(); source.partitions.len()],
+        };
+        for (key, value) in entries {
+            if ledger.add_record(key, value).is_none() {
+                let message = format!("'{topic}', key '{key}': not a list of redriven offsets");
+                let hint =
+                    format!("to forget which records were sent, run 'klog topic delete {topic}'");
+                return Err(cannot_redrive(message).hint(hint));
+            }
         }
-    }
-
-    /// Returns whether the ledger topic exists.
-    pub fn exists(&self, endpoint: Endpoint<'_>) -> Result<bool, ToolError> {
-        topic_exists(endpoint, &self.tp.topic)
-            .context("cannot look up which records were already sent")
-    }
-
-    /// Creates the ledger topic if it is missing, with the replication factor of the dead-letter
-    /// topic.
-    pub fn create(&self, endpoint: Endpoint<'_>, source: &TopicInfo) -> Result<(), ToolError> {
-        if self.exists(endpoint)? {
-            return Ok(());
-        }
-        let replicas = source.partitions.iter().map(|partition| partition.replicas.len()).min();
-        let replicas = replicas.and_then(|count| i16::try_from(count).ok());
-        create_compacted(endpoint, &self.tp.topic, replicas.filter(|count| *count > 0))
-            .context("cannot create the topic that records which records were sent")
-    }
-
-    /// Reads the committed records before `end`, or else before the last stable offset.
-    pub fn load(
-        &mut self,
-        endpoint: Endpoint<'_>,
-        end: Option<Offset>,
-        reporter: &dyn Reporter,
-    ) -> Result<(), ToolError> {
-        let watermarks = endpoint
-            .watermarks_at(std::slice::from_ref(&self.tp), Isolation::ReadCommitted)?
-            .require_all()?;
-        let (start, stable) = watermarks.of(&self.tp).unwrap_or_default();
-        let ranges = Ranges::from([(self.tp.clone(), start..end.unwrap_or(stable))]);
-        read_records(
-            endpoint,
-            ranges,
-            Isolation::ReadCommitted,
-            reporter,
-            &mut |fetched, record| {
-                let Some(value) = record.value else { return Ok(()) };
-                self.add_record(record.key.unwrap_or_default(), value).ok_or_else(|| {
-                    cannot_redrive(format!(
-                        "{}, offset {}: not a list of redriven offsets",
-                        fetched.tp(),
-                        record.offset
-                    ))
-                    .hint(format!(
-                        "to forget which records were sent, run 'klog topic delete {}'",
-                        fetched.tp().topic
-                    ))
-                })
-            },
-        )?;
-        for sent in &mut self.sent {
+        for sent in &mut ledger.sent {
             sent.normalize();
         }
-        Ok(())
+        Ok(ledger)
     }
 
     /// Returns `None` if the record is malformed. Ignores one of an earlier topic with the same
     /// name.
-    fn add_record(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
-        let mut parts = str::from_utf8(key).ok()?.split(':');
+    fn add_record(&mut self, key: &str, value: &str) -> Option<()> {
+        let mut parts = key.split(':');
         let topic_id = parts.next()?;
         let partition = parts.next()?.parse::<usize>().ok()?;
         let is_same_topic = topic_id == self.topic_id || topic_id == "-" || self.topic_id == "-";
@@ -119,7 +65,7 @@ impl Ledger {
         let Some(sent) = self.sent.get_mut(partition) else {
             return Some(());
         };
-        for range in str::from_utf8(value).ok()?.split_terminator(',') {
+        for range in value.split_terminator(',') {
             let (start, end) = range.split_once(':')?;
             sent.0.push(Offset::new(start.parse().ok()?)?..Offset::new(end.parse().ok()?)?);
         }

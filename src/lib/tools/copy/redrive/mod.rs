@@ -19,6 +19,7 @@ use crate::records::binary_headers::number;
 use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
 use crate::tools::read::blocking::{read_fetches, read_records};
+use crate::tools::write::job::ProgressStore;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 pub(crate) use headers::{ErrorHeaders, is_error_header};
@@ -43,6 +44,14 @@ pub struct RedriveParams {
     pub again: bool,
     /// Whether to send the records that may replace newer state in a compacted target.
     pub overwrite: bool,
+    /// Replaces the default topic of the ledger.
+    pub progress_topic: Option<TopicName>,
+}
+
+impl RedriveParams {
+    fn ledger_store(&self) -> ProgressStore {
+        ProgressStore::ledger(&self.topic, self.progress_topic.as_ref())
+    }
 }
 
 /// A checked selection of dead letters. The client must have the

@@ -64,10 +64,8 @@ impl Redrive {
             targets.push(Target::find(endpoint, to, &source, &params, reporter)?);
         }
 
-        let mut ledger = Ledger::of(&source);
-        if ledger.exists(endpoint)? {
-            ledger.load(endpoint, None, reporter)?;
-        }
+        let store = params.ledger_store();
+        let ledger = Ledger::of(&source, store.topic(), &store.peek(endpoint, reporter)?)?;
         let ranges = ranges(endpoint, &params, &source, &ledger, reporter)?;
         let by_index: Vec<_> = source
             .partitions
@@ -427,7 +425,7 @@ fn ranges(
             let hint = format!(
                 "new records would be skipped; to forget which were sent, run 'klog topic delete \
                  {}'",
-                ledger.tp.topic
+                ledger.topic
             );
             return Err(cannot_redrive(message).hint(hint));
         }

@@ -1,8 +1,7 @@
 //! Sends the selected dead letters and their ledger records in transactions.
 
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::sync::Arc;
 
 use super::headers::ErrorHeaders;
 use super::ledger::{Ledger, OffsetSet};
@@ -11,14 +10,11 @@ use super::{
     Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, read_records, recorded_partition,
     remove_letters,
 };
-use crate::client::{
-    ClientError, ConsumerRecord, DeliveryReport, NewRecord, Producer, TopicWriter,
-};
+use crate::client::{ConsumerRecord, TopicWriter};
 use crate::records::text::count_of;
-use crate::tools::copy::progress::is_fenced;
-use crate::tools::copy::stall::StallMonitor;
-use crate::tools::copy::{Burst, COMMIT_INTERVAL, push};
+use crate::tools::copy::send;
 use crate::tools::read::range_reader::Ranges;
+use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, is_fenced, replicas_of};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition};
 
@@ -26,29 +22,22 @@ use crate::types::{Offset, TopicPartition};
 struct Run<'a> {
     plan: &'a Redrive,
     endpoint: Endpoint<'a>,
-    producer: &'a Producer,
-    stall: StallMonitor<'a>,
-    burst: Burst,
+    job: Job<'a>,
     /// One for each target of the plan.
     writers: Vec<TopicWriter>,
     /// The plan's selection, without the records whose key has gained newer state since.
     selected: Vec<OffsetSet>,
     ledger: Ledger,
-    ledger_writer: TopicWriter,
     originals: Originals<'a>,
-    /// The first failed delivery. It explains why the transaction cannot commit.
-    failure: &'a OnceLock<ClientError>,
     /// The offsets that the open transaction has passed, by partition index.
     uncommitted: Vec<Range<Offset>>,
-    uncommitted_records: u64,
-    began: Instant,
     outcome: RedriveOutcome,
 }
 
 impl Redrive {
     /// Sends the selected records, and fences any other run for the same topic. After a
-    /// cancellation, commits the records so far. `on_progress` receives the number of records
-    /// passed to the producer.
+    /// cancellation, commits the records so far. `on_progress` receives the number of
+    /// acknowledged records.
     pub fn send(
         &self,
         endpoint: Endpoint<'_>,
@@ -62,53 +51,27 @@ impl Redrive {
         }
         self.check_topic_ids(endpoint)?;
 
-        let ledger = Ledger::of(&self.source);
-        let failure = Arc::new(OnceLock::new());
-        let shared = Arc::clone(&failure);
-        let on_delivery = move |report: &DeliveryReport| {
-            if let Err(error) = report.outcome() {
-                shared.get_or_init(|| error.duplicate());
-            }
-        };
-        let producer = endpoint.wait(Producer::transactional(
-            endpoint.client,
-            ledger.tp.topic.as_str(),
-            on_delivery,
-        ))?;
-        ledger.create(endpoint, &self.source)?;
-
-        let mut writers = Vec::new();
-        for target in &self.targets {
-            let mut writer = endpoint.wait(producer.topic(&target.info.name))?;
-            writer.pin(target.info.id);
-            writers.push(writer);
-        }
-        let ledger_writer = endpoint.wait(producer.topic(&ledger.tp.topic))?;
-
+        let store = self.params.ledger_store();
+        let ledger = Ledger::of(&self.source, store.topic(), &Entries::new())?;
+        let guarantee = Guarantee::Resumable(store);
+        // A failed record fails the commit with its error.
+        let params = JobParams { guarantee, follows: false, on_delivery: Arc::new(|_| {}) };
         let mut run = Run {
             plan: self,
             endpoint,
-            producer: &producer,
-            stall: StallMonitor::new(endpoint, producer.retry_status(), reporter),
-            burst: Burst::default(),
-            writers,
+            job: Job::new(endpoint, params, reporter)?,
+            writers: Vec::new(),
             selected: self.selected.clone(),
-            ledger_writer,
             ledger,
             originals: Originals::new(endpoint, reporter),
-            failure: &failure,
             uncommitted: vec![Offset::ZERO..Offset::ZERO; self.selected.len()],
-            uncommitted_records: 0,
-            began: Instant::now(),
             outcome,
         };
-        run.stall.cancellation = cancellation;
+        run.job.cancellation = cancellation;
 
         let result = run.send_all(on_progress, reporter);
-        let outcome = run.outcome;
-        drop(run);
-        // This aborts an open transaction. If that fails, the next run or the timeout aborts it.
-        let _ = endpoint.wait(producer.close());
+        let outcome = RedriveOutcome { sent: run.job.committed().records, ..run.outcome };
+        let _ = run.job.close();
         match result {
             Ok(()) => Ok(outcome),
             Err(error) => Err(self.stopped_by(error, outcome.sent)),
@@ -153,8 +116,14 @@ impl Run<'_> {
     ) -> Result<(), ToolError> {
         let plan = self.plan;
         let endpoint = self.endpoint;
-        endpoint.wait(self.producer.begin())?;
-        self.load_ledger(reporter)?;
+        for target in &plan.targets {
+            let mut writer = endpoint.wait(self.job.producer().topic(&target.info.name))?;
+            writer.pin(target.info.id);
+            self.writers.push(writer);
+        }
+        // Earlier runs are fenced now, but one may have committed since the plan.
+        let entries = self.job.load_progress(replicas_of(&plan.source))?;
+        self.ledger = Ledger::of(&plan.source, &self.ledger.topic, &entries)?;
         if !plan.params.overwrite {
             self.hold_back_outdated(reporter)?;
         }
@@ -175,22 +144,6 @@ impl Run<'_> {
         self.commit()
     }
 
-    /// Reads the ledger again. Earlier runs are fenced now, but one may have committed since the
-    /// plan.
-    fn load_ledger(&mut self, reporter: &dyn Reporter) -> Result<(), ToolError> {
-        // Only the current leader can acknowledge this empty record, so its offset is past
-        // everything that earlier runs wrote. A listed end offset could come from a deposed leader.
-        let start = NewRecord {
-            key: Some(b"-:0:start"),
-            value: Some(b""),
-            partition: Some(self.ledger.tp.partition),
-            ..NewRecord::default()
-        };
-        let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
-        self.ledger.load(self.endpoint, stored.base_offset, reporter)?;
-        Ok(())
-    }
-
     /// Deselects the unsent records whose key has gained newer state since the plan.
     fn hold_back_outdated(&mut self, reporter: &dyn Reporter) -> Result<(), ToolError> {
         let plan = self.plan;
@@ -209,7 +162,7 @@ impl Run<'_> {
         record: &ConsumerRecord<'_>,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<(), ToolError> {
-        if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
+        if self.job.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
             self.outcome.is_complete = false;
             return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
         }
@@ -221,13 +174,12 @@ impl Run<'_> {
             self.outcome.already_sent += 1;
         } else {
             self.send_record(tp, record)?;
-            on_progress(self.outcome.sent + self.uncommitted_records);
+            on_progress(self.job.totals().records);
         }
         self.uncommitted[partition].end = record.offset.next();
 
-        if self.began.elapsed() >= COMMIT_INTERVAL {
+        if self.job.is_commit_due() {
             self.commit()?;
-            self.endpoint.wait(self.producer.begin())?;
         }
         Ok(())
     }
@@ -248,10 +200,7 @@ impl Run<'_> {
         let payload = self.originals.contents(record, &errors)?.payload(record).map_err(failed)?;
         let new = payload.to_record(partition);
         self.writers[index].set_compression(record.batch.compression);
-        push(&mut self.writers[index], (self.producer, &self.stall), &new, tp, record.offset)?;
-        self.uncommitted_records += 1;
-        self.burst.add(&new);
-        self.burst.flush_if_full(self.producer, &self.stall)
+        send(&mut self.job, &mut self.writers[index], &new, (tp, record.offset), 0)
     }
 
     /// Adds the offsets of the open transaction to the ledger, and commits both.
@@ -260,30 +209,9 @@ impl Run<'_> {
             let ranges = self.selected[partition].within(passed.clone());
             passed.start = passed.end;
             for (key, value) in self.ledger.add(partition, ranges) {
-                let partition = Some(self.ledger.tp.partition);
-                let new = NewRecord {
-                    key: Some(key.as_bytes()),
-                    value: Some(value.as_bytes()),
-                    partition,
-                    ..NewRecord::default()
-                };
-                push(
-                    &mut self.ledger_writer,
-                    (self.producer, &self.stall),
-                    &new,
-                    &self.ledger.tp,
-                    Offset::ZERO,
-                )?;
+                self.job.put(&key, Some(&value))?;
             }
         }
-
-        self.stall.wait_for_all(self.producer.flush())??;
-        if let Some(error) = self.failure.get() {
-            return Err(error.duplicate().into());
-        }
-        self.endpoint.wait(self.producer.commit())?;
-        self.outcome.sent += std::mem::take(&mut self.uncommitted_records);
-        self.began = Instant::now();
-        Ok(())
+        self.job.commit()
     }
 }

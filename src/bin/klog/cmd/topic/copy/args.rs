@@ -46,6 +46,12 @@ pub struct CopyArgs {
     /// A later run with the same ID resumes where this one stopped.
     #[arg(long, value_name = "ID", value_parser = args::transactional_id)]
     pub txn: Option<String>,
+    /// Store the progress of --txn in this topic
+    ///
+    /// It is in the target's cluster, and is created if it is missing. Every run must name it.
+    /// Defaults to a name that starts with __klog-progress-.
+    #[arg(long, value_name = "TOPIC", requires = "txn", hide_short_help = true)]
+    pub progress_topic: Option<String>,
     /// Show a few records before and after
     ///
     /// Nothing is created, registered or written.

@@ -10,8 +10,9 @@ use crate::error::hints::Hint;
 use crate::error::{self, Failure};
 use crate::session::{self, CommandProperties, Session, SessionConfig};
 
-/// A copy without transactions cannot resume, so with `--follow` it never gives up on a record.
-const UNLIMITED_DELIVERY: &[(&str, &str)] = &[("delivery.timeout.ms", "2147483647")];
+/// Without transactions, a record that timed out may be stored or not. So a copy or mirror that
+/// follows never gives up on one.
+pub const UNLIMITED_DELIVERY: &[(&str, &str)] = &[("delivery.timeout.ms", "2147483647")];
 
 /// One session, or two with `--to`.
 pub struct Clusters {
