@@ -10,6 +10,8 @@
 
 #[path = "../../released/b030bec2/examples.rs"]
 mod b030bec2;
+#[path = "../../released/b1a89bf3/examples.rs"]
+mod b1a89bf3;
 #[path = "../../released/bfab8188/examples.rs"]
 mod bfab8188;
 #[path = "../../released/c578cc45/examples.rs"]
