@@ -42,7 +42,7 @@ pub mod marker_lag {
 }
 
 pub mod owned_topics {
-    pub use crate::tools::admin::owned_topics::{by_name, by_records};
+    pub use crate::tools::admin::owned_topics::SparedTopics;
 }
 
 pub mod reassignment {

@@ -1,5 +1,5 @@
-//! Recognizes the topics that brokers and other tools create for themselves: those of Kafka
-//! Connect, Kafka Streams, MirrorMaker, schema registries and klog.
+//! Decides which topics a pattern spares: those that brokers and other tools create for themselves,
+//! such as Kafka Connect, Kafka Streams, MirrorMaker, schema registries and klog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -16,7 +16,7 @@ use crate::client::{
 use crate::tools::Reporter;
 use crate::tools::offsets::{Watermarks, is_unknown_topic};
 use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
-use crate::types::{CollectMap as _, TopicName};
+use crate::types::{CollectMap as _, TopicId, TopicName};
 
 /// Only one record of each partition is needed.
 const FETCH_BYTES: usize = 16 << 10;
@@ -53,6 +53,62 @@ const CONNECT_FIELDS: [&[&str]; 7] = [
     &["key", "algorithm", "creation-timestamp"],
 ];
 
+/// The records of klog's progress topics, as `KEY VALUE`. Each run writes the key `start` first, but
+/// compaction can move another key to the front.
+static PROGRESS_RECORD: LazyLock<Regex> = LazyLock::new(|| {
+    let patterns = [
+        r"start [0-9a-f]{16}",
+        r#"copy:[\w.-]+:(new [\w.-]+|[0-9]+ \{.*"keeps_partitions":.*)"#,
+        r#"follow \{.*"started_ns":.*|file:[0-9]+ \{.*"fingerprint":.*"#,
+        r"([\w-]{22}|-):[0-9]+:[0-9]+ [0-9]+:[0-9]+(,[0-9]+:[0-9]+)*",
+    ];
+    Regex::new(&format!("^(?:{})$", patterns.join("|"))).expect("the pattern is valid")
+});
+
+/// The topics that patterns spare in one command.
+#[derive(Default)]
+pub struct SparedTopics {
+    /// The topics that the user has named exactly. They are never spared.
+    named: BTreeSet<String>,
+    /// The topics whose records are not read, so that only a name can spare them.
+    pub unread: BTreeSet<TopicName>,
+    /// Whether each topic that was checked is spared.
+    checked: BTreeMap<(TopicName, Option<TopicId>), bool>,
+}
+
+impl SparedTopics {
+    /// Spares no topic whose name is in `named`. Pass the patterns too: one may be an exact name.
+    pub fn except<'a>(named: impl IntoIterator<Item = &'a str>) -> SparedTopics {
+        let named = named.into_iter().map(str::to_owned).collect();
+        SparedTopics { named, ..SparedTopics::default() }
+    }
+
+    /// Removes the spared topics from `matching`. Each topic is checked once, and returned only by
+    /// the call that checks it. After an error, only the names of the new topics have counted.
+    pub async fn remove_from(
+        &mut self,
+        matching: &mut Vec<TopicInfo>,
+        (client, cluster): (&Client, &Cluster),
+        reporter: &dyn Reporter,
+    ) -> Result<Vec<TopicName>, ClientError> {
+        let key = |topic: &TopicInfo| (topic.name.clone(), topic.id);
+        let mut new: Vec<&TopicInfo> = matching.iter().collect();
+        new.retain(|it| !self.named.contains(it.name.as_str()));
+        new.retain(|it| !self.checked.contains_key(&key(it)));
+
+        let mut owned = if new.is_empty() { BTreeSet::new() } else { by_name(cluster) };
+        let mut unknown = new.clone();
+        unknown.retain(|it| !owned.contains(&it.name) && !self.unread.contains(&it.name));
+        let found = by_records(client, &unknown, reporter).await;
+        owned.extend(found.iter().flatten().cloned());
+
+        self.checked.extend(new.iter().map(|it| (key(it), owned.contains(&it.name))));
+        let spared = new.iter().map(|it| it.name.clone()).filter(|it| owned.contains(it)).collect();
+        matching.retain(|it| self.checked.get(&key(it)) != Some(&true));
+        found.map(|_| spared)
+    }
+}
+
 /// The three topics of a Connect cluster.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum ConnectRole {
@@ -62,7 +118,7 @@ enum ConnectRole {
 }
 
 /// Returns the topics whose names show that they belong to a tool.
-pub fn by_name(cluster: &Cluster) -> BTreeSet<TopicName> {
+fn by_name(cluster: &Cluster) -> BTreeSet<TopicName> {
     let names = || cluster.topics.keys().map(TopicName::as_str);
     let roles: BTreeSet<(&str, ConnectRole)> = names().filter_map(connect_role).collect();
     let is_of_connect = |(stem, _): (&str, ConnectRole)| {
@@ -87,10 +143,10 @@ pub fn by_name(cluster: &Cluster) -> BTreeSet<TopicName> {
     cluster.topics.values().filter(is_owned).map(|topic| topic.name.clone()).collect()
 }
 
-/// Returns those of `topics` that hold records of Kafka Connect or of a schema registry. Both
-/// require compaction, so only compacted topics are read. A topic that the client may not read is
-/// not recognized.
-pub async fn by_records(
+/// Returns those of `topics` that hold records of Kafka Connect, of a schema registry or of klog's
+/// progress. All require compaction, so only compacted topics are read. A topic that the client may
+/// not read is not recognized.
+async fn by_records(
     client: &Client,
     topics: &[&TopicInfo],
     reporter: &dyn Reporter,
@@ -140,15 +196,20 @@ pub async fn by_records(
 
 /// Returns the offsets of the partitions of compacted topics that have records.
 async fn compacted_ranges(client: &Client, topics: &[&TopicInfo]) -> Result<Ranges, ClientError> {
+    if topics.is_empty() {
+        return Ok(Ranges::new());
+    }
     let admin = client.admin();
     let resources: Vec<ConfigResource> =
         topics.iter().map(|topic| ConfigResource::topic(topic.name.as_str())).collect();
-    let described = admin.describe_configs(&resources, false).await?;
+    let described = match admin.describe_configs(&resources, false).await {
+        Err(error) if error.is_unsupported() => Vec::new(),
+        described => described?,
+    };
     let mut tps = Vec::new();
-    for (topic, (_, entries)) in topics.iter().zip(described) {
-        let may_be_compacted =
-            entries.map_or(true, |entries| policy_of(&entries).contains("compact"));
-        if may_be_compacted {
+    for (index, topic) in topics.iter().enumerate() {
+        let entries = described.get(index).and_then(|(_, entries)| entries.as_ref().ok());
+        if entries.is_none_or(|entries| policy_of(entries).contains("compact")) {
             tps.extend(topic.partitions.iter().map(|partition| topic.tp(partition)));
         }
     }
@@ -181,8 +242,12 @@ fn connect_role(name: &str) -> Option<(&str, ConnectRole)> {
     Some((stem, role))
 }
 
-/// Returns whether Kafka Connect or a schema registry has written the record.
+/// Returns whether Kafka Connect, a schema registry or klog has written the record for itself.
 fn is_state_record(key: &[u8], value: Option<&[u8]>) -> bool {
+    let record = [key, b" ", value.unwrap_or_default()].concat();
+    if PROGRESS_RECORD.is_match(&String::from_utf8_lossy(&record)) {
+        return true;
+    }
     if let Ok(key) = serde_json::from_slice::<Value>(key) {
         let is_of_registry = key["keytype"].is_string() && key["magic"].is_number();
         // A source offset has the key `[CONNECTOR, SOURCE_PARTITION]`.

@@ -20,7 +20,8 @@ struct DeleteArgs {
     topic: Vec<String>,
     /// Treat names as regular expressions
     ///
-    /// Each must match a whole name.
+    /// Each must match a whole name. The topics of brokers and other tools, such as _schemas, are
+    /// deleted only by their exact name.
     #[arg(short, long)]
     regex: bool,
     /// Succeed if the topic does not exist
@@ -73,7 +74,7 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let selector = TopicSelector::new(&args.topic, args.regex)?;
     let session = Session::open_current(ctx)?;
-    let (found, missing) = selector.find(&session, false)?;
+    let (found, missing) = selector.find_sparing(&session)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
 
     let mut report = Report::new(out, "topics");

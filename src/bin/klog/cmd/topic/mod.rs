@@ -29,7 +29,7 @@ use klog::internal::tools::admin::state_topics;
 use klog::types::TopicName;
 
 pub use self::reassignments::Reassignments;
-pub use self::selector::{Missing, TopicSelector, check_patterns};
+pub use self::selector::{Missing, TopicSelector, check_patterns, leave_out_spared};
 use crate::args::ConfirmArgs;
 use crate::command::{Names, Scope, Subcommand};
 use crate::error::Failure;

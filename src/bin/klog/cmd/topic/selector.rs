@@ -1,13 +1,19 @@
 //! Resolves the topic names and patterns on a command line.
 
+use anyhow::Context as _;
 use klog::client::{BrokerErrors, ClientError, Cluster, ErrorCode, TopicInfo, Topics};
+use klog::internal::tools::admin::owned_topics::SparedTopics;
 use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
 use crate::args::{self, Partitions};
 use crate::error::{Code, Failure};
 use crate::output::Output;
+use crate::output::report::count_of;
 use crate::session::Session;
+
+/// The number of spared topics that a message names.
+const NAMES_MAX: usize = 10;
 
 /// The topics that a command line selects.
 pub enum TopicSelector {
@@ -41,6 +47,28 @@ impl TopicSelector {
             TopicSelector::Names(names) => find_named(session, names),
             TopicSelector::Patterns(patterns) => find_matching(session, patterns, internal),
         }
+    }
+
+    /// Like [`TopicSelector::find`], without the topics that patterns spare. A pattern that matches
+    /// only such topics is missing.
+    pub fn find_sparing(
+        &self,
+        session: &Session,
+    ) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
+        let (mut found, mut missing) = self.find(session, false)?;
+        let TopicSelector::Patterns(patterns) = self else { return Ok((found, missing)) };
+        let mut spared = SparedTopics::except(patterns.iter().map(|(text, _)| text.as_str()));
+        let cluster = session.client.cluster();
+        let left_out = leave_out_spared(&mut spared, &mut found, session, &cluster)?;
+        for (text, pattern) in patterns {
+            let is_match = |name: &TopicName| pattern.is_match(name.as_str());
+            if left_out.iter().any(is_match) && !found.iter().any(|topic| is_match(&topic.name)) {
+                let message = format!("'{text}' matches only topics of other tools");
+                let failure = Failure::failed(Code::UnknownTopic, message);
+                missing.push(Missing { name: text.clone(), failure });
+            }
+        }
+        Ok((found, missing))
     }
 
     /// Returns the partitions of `-p` that do not exist. That is an error only for topics that were
@@ -156,6 +184,32 @@ fn find_matching(
         .chain(unmatched(&cluster, patterns, internal))
         .collect();
     Ok((found, missing))
+}
+
+/// Calls [`SparedTopics::remove_from`], and names the topics that it returns.
+pub fn leave_out_spared(
+    spared: &mut SparedTopics,
+    matching: &mut Vec<TopicInfo>,
+    session: &Session,
+    cluster: &Cluster,
+) -> anyhow::Result<Vec<TopicName>> {
+    let names = spared.remove_from(matching, (&session.client, cluster), &session.out);
+    let names =
+        session.block_on(names).context("cannot check whether other tools use the topics")?;
+    if !names.is_empty() {
+        let topics = describe_spared(&names);
+        session.out.info(format!("leaving out {topics}; to include one, give its exact name"));
+    }
+    Ok(names)
+}
+
+/// Counts and names topics that a pattern spares.
+pub fn describe_spared(spared: &[TopicName]) -> String {
+    let mut names: Vec<&str> = spared.iter().take(NAMES_MAX).map(TopicName::as_str).collect();
+    if spared.len() > NAMES_MAX {
+        names.push("…");
+    }
+    format!("{} of other tools: {}", count_of(spared.len() as u64, "topic"), names.join(", "))
 }
 
 /// Warns about each pattern without a match. A matching topic whose metadata has an error fails the

@@ -4,18 +4,16 @@ use std::collections::BTreeSet;
 
 use anyhow::Context as _;
 use klog::client::{Cluster, TopicInfo};
-use klog::internal::tools::admin::{owned_topics, state_topics};
+use klog::internal::tools::admin::owned_topics::SparedTopics;
+use klog::internal::tools::admin::state_topics::dependents;
 use klog::types::TopicName;
 use regex::Regex;
 
 use super::Declared;
 use crate::args;
+use crate::cmd::topic::selector::describe_spared;
 use crate::error::Failure;
-use crate::output::report::count_of;
 use crate::session::Session;
-
-/// The number of kept topics that a message names.
-const NAMES_MAX: usize = 10;
 
 /// The values of `--prune`. Without any, it applies to all topics.
 pub struct PruneScope(Vec<(String, Regex)>);
@@ -52,32 +50,18 @@ impl PruneScope {
             let name = topic.name.as_str();
             self.0.is_empty() || self.0.iter().any(|(_, pattern)| pattern.is_match(name))
         };
-        let matching: Vec<&TopicInfo> = cluster.topics.values().filter(is_match).collect();
+        let mut pruned = cluster.topics.values().filter(is_match).cloned().collect();
 
-        let mut owned = owned_topics::by_name(cluster);
-        let mut unknown = matching.clone();
-        unknown.retain(|topic| !owned.contains(&topic.name) && !declared.contains_key(&topic.name));
-        let found =
-            session.block_on(owned_topics::by_records(&session.client, &unknown, &session.out));
-        owned.extend(found.context("cannot check whether other tools use the topics to prune")?);
-
-        let (kept, pruned): (Vec<&TopicName>, Vec<&TopicName>) =
-            matching.iter().map(|topic| &topic.name).partition(|name| owned.contains(*name));
-        report_kept(session, kept, declared);
-        Ok(pruned.into_iter().cloned().collect())
+        let mut spared = SparedTopics::default();
+        spared.unread = declared.keys().cloned().collect();
+        let kept = spared.remove_from(&mut pruned, (&session.client, cluster), &session.out);
+        let kept = session.block_on(kept);
+        let mut kept = kept.context("cannot check whether other tools use the topics to prune")?;
+        // Nobody expects these to be deleted.
+        kept.retain(|name| !declared.contains_key(name) && dependents(name).is_none());
+        if !kept.is_empty() {
+            session.out.info(format!("--prune keeps {}", describe_spared(&kept)));
+        }
+        Ok(pruned.into_iter().map(|topic| topic.name).collect())
     }
-}
-
-/// Names the kept topics, except those that nobody expects to be deleted.
-fn report_kept(session: &Session, mut kept: Vec<&TopicName>, declared: &Declared) {
-    kept.retain(|name| !declared.contains_key(*name) && state_topics::dependents(name).is_none());
-    if kept.is_empty() {
-        return;
-    }
-    let mut names: Vec<&str> = kept.iter().take(NAMES_MAX).map(|name| name.as_str()).collect();
-    if kept.len() > NAMES_MAX {
-        names.push("…");
-    }
-    let count = count_of(kept.len() as u64, "topic");
-    session.out.info(format!("--prune keeps {count} of other tools: {}", names.join(", ")));
 }
