@@ -1,9 +1,124 @@
-//! The topic configs that `klog mirror` copies, and those that it withholds to protect records in
-//! the target.
+//! The topic configs that `klog mirror` and `klog topic copy` copy, and those that they withhold to
+//! protect records or because the target rejects them.
 
-use crate::support::cli::{check, klog, ok};
+use klog::internal::protocol::api::k19_create_topics::{
+    CreateTopicsRequest, CreateTopicsResponse, ResponseTopic,
+};
+use klog::internal::protocol::api::k44_incremental_alter_configs::{
+    IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource,
+};
+use klog::internal::protocol::error::ErrorCode;
+
+use crate::support::cli::{check, klog, ok, ok_words, run_words, topic_config};
 use crate::support::mirror_process::MirrorProcess;
+use crate::support::proxy::ProxiedNode;
 use crate::support::{Node, TEST_TIMEOUT, until};
+
+/// The commands that create `TOPIC` in another cluster.
+const ROUTES: [&str; 1] = ["topic copy TOPIC TOPIC --to TO"];
+
+/// Starts a broker that fails each request that sets one of `forbidden`, without saying which.
+fn forbidding(forbidden: &'static [&'static str], error: ErrorCode) -> ProxiedNode {
+    let proxy = ProxiedNode::start();
+    proxy.mock_with(move |request: CreateTopicsRequest| {
+        let topic = request.topics.first()?;
+        topic.configs.iter().find(|config| forbidden.contains(&config.name.as_str()))?;
+        let name = topic.name.clone();
+        let rejected = ResponseTopic { name, error_code: error.code(), ..<_>::default() };
+        Some(CreateTopicsResponse { topics: vec![rejected], ..<_>::default() })
+    });
+    proxy.mock_with(move |request: IncrementalAlterConfigsRequest| {
+        let resource = request.resources.first()?;
+        resource.configs.iter().find(|config| forbidden.contains(&config.name.as_str()))?;
+        let rejected = ResponseResource {
+            error_code: error.code(),
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.clone(),
+            ..<_>::default()
+        };
+        Some(IncrementalAlterConfigsResponse { responses: vec![rejected], ..<_>::default() })
+    });
+    proxy
+}
+
+fn on_route(route: &str, topic: &str, from: &Node, to: &str) -> String {
+    route.replace("TOPIC", topic).replace("FROM", from.address()).replace("TO", to)
+}
+
+#[test]
+fn rejected_configs_are_dropped_unless_they_keep_records() {
+    let from = Node::start();
+    let configs =
+        "-c flush.ms=5 -c segment.ms=9000000 -c retention.ms=3600000 -c retention.bytes=9999";
+    ok_words(&from, &format!("topic create short {configs}"), "");
+    ok_words(&from, "topic create archive -c retention.ms=-1", "");
+    ok_words(&from, "topic create table -c cleanup.policy=compact", "");
+    ok_words(&from, "produce short", "1\n");
+    for route in ROUTES {
+        for error in [ErrorCode::InvalidConfig, ErrorCode::PolicyViolation] {
+            let to = forbidding(&["flush.ms", "retention.ms", "cleanup.policy"], error);
+            let run = |topic, flags| {
+                run_words(&from, &(on_route(route, topic, &from, &to.address) + flags), "")
+            };
+            let stderr = run("short", "").assert_success().stderr;
+            assert_eq!(stderr.matches("copying without").count(), 2, "{route}: {stderr}");
+            assert_eq!(topic_config(&to.node, "short", "segment.ms"), "9000000");
+            assert_eq!(topic_config(&to.node, "short", "retention.bytes"), "9999");
+            check(&to.node, &["consume", "short", "-e"], "1\n");
+
+            for (topic, config) in [("archive", "retention.ms=-1"), ("table", "cleanup.policy")] {
+                run(topic, "").assert_failure(1, &["the target rejects", config, "--allow-loss"]);
+                assert!(!ok_words(&to.node, "topic list", "").contains(topic));
+                run(topic, " --allow-loss").assert_success();
+            }
+        }
+    }
+}
+
+#[test]
+fn chosen_config_is_never_dropped() {
+    let from = Node::start();
+    let to = forbidding(&["flush.ms"], ErrorCode::PolicyViolation);
+    ok_words(&from, "topic create t -c flush.ms=5 -c segment.ms=9000000", "");
+    run_words(&from, &format!("topic copy t t --to {} -c flush.ms=6", to.address), "")
+        .assert_failure(1, &["POLICY_VIOLATION"]);
+}
+
+#[test]
+fn copy_that_may_not_read_the_configs_keeps_every_record() {
+    let from = Node::start_with(&[
+        "--set",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--set",
+        "allow.everyone.if.no.acl.found=true",
+        "--set",
+        "super.users=User:admin",
+    ]);
+    let to = Node::start_with(&[
+        "--set",
+        "log.cleanup.policy=compact,delete",
+        "--set",
+        "log.retention.bytes=1",
+        "--set",
+        "log.message.timestamp.type=LogAppendTime",
+    ]);
+    ok_words(&from, "topic create t -p 1 -c cleanup.policy=compact", "");
+    ok_words(&from, "produce t -K = -Z --timestamp 1000000000000", "a=1\nb=2\na=\n");
+    ok_words(&from, "acl add read --user ANONYMOUS --topic t", "");
+    run_words(&from, "topic config get t", "").assert_failure(1, &["TOPIC_AUTHORIZATION_FAILED"]);
+
+    let copy = format!("topic copy t t --to {} --txn id", to.address());
+    let stderr = run_words(&from, &copy, "").assert_success().stderr;
+    assert!(stderr.contains("the configs of topic 't' are not copied"), "{stderr}");
+    ok_words(&from, &copy, "");
+    let expected = "a 1000000000000,b 1000000000000,a 1000000000000,";
+    check(&to, &["consume", "t", "-e", "-f", "%k %T,"], expected);
+    for (name, value) in
+        [("cleanup.policy", "delete"), ("retention.bytes", "-1"), ("retention.ms", "-1")]
+    {
+        assert_eq!(topic_config(&to, "t", name), value);
+    }
+}
 
 #[test]
 fn following_mirror_propagates_set_and_unset_configs() {

@@ -1,11 +1,13 @@
 //! Checks an existing target of `klog topic copy`, or creates a new one.
 
-use klog::client::{ClientError, ConfigEntry, ErrorCode, NewTopic, TopicInfo};
+use klog::client::{ErrorCode, NewTopic, TopicInfo};
 use klog::internal::config::Scope as ConfigScope;
 use klog::internal::tools::admin::retention::LossCheck;
-use klog::internal::tools::admin::topic_config::{effective, overrides};
+use klog::internal::tools::admin::topic_config::effective;
+use klog::internal::tools::copy::check_schema_conflicts;
 use klog::internal::tools::copy::resume::CopyPlan;
-use klog::internal::tools::copy::{check_schema_conflicts, target};
+use klog::internal::tools::write::create::{self, Inherited, Probe, TopicCreator, TopicSpec};
+use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::TopicName;
 
 use super::args::CopyArgs;
@@ -22,72 +24,66 @@ pub const APPEND_HINT: &str = "--append adds all records to the existing topic, 
 const NO_CHECKPOINT_HINT: &str = "no earlier run copied into it with this transactional id";
 
 /// A target that does not exist yet.
-pub struct NewTarget {
+pub struct NewTarget<'a> {
+    /// The topic with the overrides that it inherits.
     pub topic: NewTopic,
-    name: TopicName,
-    /// The configs of the source.
-    sources: Vec<ConfigEntry>,
+    spec: TopicSpec,
+    creator: TopicCreator<'a>,
 }
 
-impl NewTarget {
+impl<'a> NewTarget<'a> {
     /// Describes a topic like the source, except for `-p`, `-r` and `-c`.
     pub fn like(
         source: &TopicInfo,
         name: &TopicName,
-        clusters: &Clusters,
+        clusters: &'a Clusters,
         args: &CopyArgs,
-    ) -> anyhow::Result<NewTarget> {
+    ) -> anyhow::Result<NewTarget<'a>> {
         let session = &clusters.source;
-        let count = args.partitions.unwrap_or(i32::try_from(source.partitions.len())?);
-        let sources = session.block_on(target::source_configs(&session.client, &source.name))?;
-        let mut configs = if args.no_records && !sources.is_empty() {
-            overrides(&sources)
-        } else {
-            // Within a cluster, both topics inherit the same defaults.
-            let defaults = if clusters.are_two() { &[] } else { &sources[..] };
-            target::new_target_configs(&source.name, &sources, defaults, &session.out)
+        let sources = match session.block_on(create::source_configs(&session.client, &source.name))
+        {
+            // Copying records needs only Read and Describe.
+            Err(error)
+                if error.code() == Some(ErrorCode::TopicAuthorizationFailed)
+                    && !args.no_records =>
+            {
+                Vec::new()
+            }
+            sources => sources.map_err(|error| clusters.source_error(error.into()))?,
         };
-        let target_count = usize::try_from(count).unwrap_or(0);
-        target::keep_capacity(&sources, &mut configs, source.partitions.len(), target_count);
-        configs.extend(args.config.iter().cloned());
-        let mut topic = NewTopic {
-            name: name.to_string(),
-            partitions: Some(count),
-            replicas: args.replicas,
-            configs,
-            ..NewTopic::default()
+        let mut spec = TopicSpec::new(source, sources, name);
+        spec.new.partitions = args.partitions.or(spec.new.partitions);
+        spec.new.replicas = args.replicas;
+        spec.chosen = args.config.iter().cloned().collect();
+        let inherited = match clusters.are_two() {
+            _ if args.no_records => Inherited::Overrides,
+            true => Inherited::InOtherCluster,
+            false => Inherited::InSameCluster,
         };
+        spec.inherit(source, inherited, &session.out);
 
+        let target = clusters.target();
+        let mut creator = TopicCreator::new(&target.client, &target.out);
+        creator.allows_loss = args.safety.allow_loss || args.no_records;
         let source_replicas = args.replicas.or_else(|| replication_factor(session, source));
         if clusters.are_two() {
-            let session = clusters.target();
-            let chosen = args.config.iter().cloned().collect();
-            let replicas = source_replicas.unwrap_or(1);
-            let fit = target::fit_to_cluster(
-                &session.client,
-                &mut topic,
-                &chosen,
-                replicas,
-                &session.out,
-            );
-            session.block_on(fit).map_err(|error| creation_error(error, args))?;
+            let validated = creator.validate(&mut spec, source_replicas.unwrap_or(1), Probe::Exact);
+            target.block_on(validated).map_err(|error| creation_error(error, args))?;
         } else {
-            topic.replicas = source_replicas;
+            spec.new.replicas = source_replicas;
         }
-        Ok(NewTarget { topic, name: name.clone(), sources })
+        Ok(NewTarget { topic: spec.new.clone(), spec, creator })
     }
 
     pub fn create(self, clusters: &Clusters, args: &CopyArgs) -> anyhow::Result<TopicInfo> {
-        let NewTarget { topic, name, sources } = self;
+        let NewTarget { spec, creator, .. } = self;
         let session = clusters.target();
-        let outcomes = session.block_on(session.client.admin().create_topics(&[topic], false))?;
-        for (_, outcome) in outcomes {
-            outcome.map_err(|error| creation_error(error, args))?;
-        }
+        session.block_on(creator.create(&spec)).map_err(|error| creation_error(error, args))?;
 
+        let name = TopicName::new(&spec.new.name)?;
         let created = session.block_on(session.client.wait_for_topic(&name, 1))?;
-        if clusters.are_two() && !args.no_records {
-            session.block_on(target::override_defaults(&session.client, &name, &sources))?;
+        if (clusters.are_two() || spec.sources.is_empty()) && !args.no_records {
+            session.block_on(creator.override_defaults(&spec))?;
         }
         note_ineffective_topic_configs(session, name.as_str(), args.overrides());
         Ok(created)
@@ -99,13 +95,14 @@ pub fn replication_factor(session: &Session, topic: &TopicInfo) -> Option<i16> {
     i16::try_from(reassignments.replication_factor(topic)).ok()
 }
 
-fn creation_error(error: ClientError, args: &CopyArgs) -> anyhow::Error {
+fn creation_error(error: ToolError, args: &CopyArgs) -> anyhow::Error {
+    let ToolErrorKind::Client(error) = error.kind else { return error.into() };
     if error.code() == Some(ErrorCode::TopicAlreadyExists) {
         return Failure::failed(Code::Kafka(ErrorCode::TopicAlreadyExists), error.to_string())
             .hint(APPEND_HINT)
             .into();
     }
-    error::from_config_request(error, Some(ConfigScope::Topic), args.overrides()).into()
+    error::from_config_request(*error, Some(ConfigScope::Topic), args.overrides()).into()
 }
 
 /// Fails unless the run may add records to a target that already exists.
@@ -178,6 +175,6 @@ fn check_lossless(
     let loss = LossCheck::new(&session.client);
     let count = existing.partitions.len();
     let checked =
-        session.block_on(target::check_lossless(&loss, (source, &sources), targets, count));
+        session.block_on(create::check_lossless(&loss, (source, &sources), targets, count));
     Ok(checked.map_err(|error| error.context(format!("cannot copy into '{}'", existing.name)))?)
 }
