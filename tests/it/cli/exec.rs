@@ -386,3 +386,33 @@ fn long_search_shows_progress_until_it_prints_a_match() {
     ok(&node, &["produce", "t"], lines(1..=9000).as_bytes());
     terminal.wait_for_success();
 }
+
+#[test]
+fn failure_in_any_stage_of_a_pipeline_fails_the_record() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n2\n3\n");
+    let cases = [
+        ("grep -v 2 | cat", Some(1), "1\n", "exit status: 1"),
+        ("cat | grep -v 2 | cat", Some(1), "1\n", "exit status: 1"),
+        ("no-such-program | cat", Some(1), "", "cannot be run"),
+        ("yes | head -1 > /dev/null", Some(1), "", "exit status: 141"),
+        ("set +o pipefail; grep -v 2 | cat", Some(0), "1\n3\n", ""),
+    ];
+    for flags in [&["--retries", "0", "-g"][..], &["--retry-delay", "0s", "--share"]] {
+        for (index, (command, code, stdout, stderr)) in cases.into_iter().enumerate() {
+            let group = format!("g{}{index}", flags[2]);
+            let arguments = [&["consume", "t", "-e", "--exec", command], flags, &[&group]].concat();
+            let output = klog(&node, &arguments, b"");
+            assert!(
+                output.status.code() == code
+                    && output.stdout.starts_with(stdout.as_bytes())
+                    && String::from_utf8_lossy(&output.stderr).contains(stderr),
+                "{arguments:?}: {output:?}"
+            );
+            if code == Some(1) {
+                let next = klog(&node, &["consume", "t", "-e", flags[2], &group], b"").stdout;
+                assert!(next.contains(&b'2'), "{arguments:?}: {next:?}");
+            }
+        }
+    }
+}
