@@ -639,19 +639,20 @@ fn cluster_wide_config_change_warns_about_overrides_and_retention() {
 fn pattern_deletes_a_topic_of_another_tool_only_by_its_exact_name() {
     let node = Node::start();
     let first_records = [
-        ("team.started", "start 00c0ffee00c0ffee"),
-        ("team.compacted", r#"copy:t:0 {"offset":1,"keeps_partitions":true}"#),
-        ("settings", "start 2026-01-31"),
+        ("team.started", "start=00c0ffee00c0ffee"),
+        ("team.shared", r#"klog "id" start=00c0ffee00c0ffee"#),
+        ("team.compacted", r#"copy:t:0={"offset":1,"keeps_partitions":true}"#),
+        ("settings", "start=2026-01-31"),
     ];
     ok_words(&node, "topic create _schemas app-changelog __klog-progress-id orders", "");
     for (topic, record) in first_records {
         ok_words(&node, &format!("topic create {topic} -p 1 -c cleanup.policy=compact"), "");
-        ok(&node, &["produce", topic, "-K", " "], record.as_bytes());
+        ok(&node, &["produce", topic, "-K", "="], record.as_bytes());
     }
 
     let all = run_words(&node, "topic delete -r .* -y --no-headers", "").assert_success();
     assert_eq!(all.stdout, "orders\tdeleted\nsettings\tdeleted\n");
-    assert!(all.stderr.contains("leaving out 5 topics of other tools"), "{all:?}");
+    assert!(all.stderr.contains("leaving out 6 topics of other tools"), "{all:?}");
     run_words(&node, "topic delete -r app.* -y", "")
         .assert_failure(1, &["matches only topics of other tools"]);
     let named = "topic delete -r .* app-changelog -y --no-headers";

@@ -58,6 +58,8 @@ const CONNECT_FIELDS: [&[&str]; 7] = [
 static PROGRESS_RECORD: LazyLock<Regex> = LazyLock::new(|| {
     let patterns = [
         r"start [0-9a-f]{16}",
+        // A topic that several ids may share has the owner in each key.
+        r#"klog ".*"#,
         r#"copy:[\w.-]+:(new [\w.-]+|[0-9]+ \{.*"keeps_partitions":.*)"#,
         r#"follow \{.*"started_ns":.*|file:[0-9]+ \{.*"fingerprint":.*"#,
         r"([\w-]{22}|-):[0-9]+:[0-9]+ [0-9]+:[0-9]+(,[0-9]+:[0-9]+)*",
