@@ -23,6 +23,7 @@ mod operators;
 mod outline;
 mod paths;
 mod pattern;
+mod relax;
 mod stack;
 mod strings;
 mod syntax;
@@ -128,9 +129,31 @@ impl JqFilter {
         let invalid = |reason: String| invalid(code, &reason);
         let example = "example: select(.value.total > 10) | {key, total: .value.total}";
         let term = syntax::parse(code).map_err(|reason| invalid(reason).hint(example))?;
-        let program = compile::compile(&term).map_err(invalid)?;
-        misplaced::check(&program.main).map_err(invalid)?;
-        let outline = Outline::of_expression(&term);
+        JqFilter::compile(code, &term).map_err(invalid)
+    }
+
+    /// Returns this condition without its tests of the value and the headers, if it has any.
+    pub(crate) fn relaxed_condition(&self) -> Option<JqFilter> {
+        self.rewritten(relax::condition)
+    }
+
+    /// Returns this edit without the tests of the value and the headers by which it drops records,
+    /// if it has any.
+    pub(crate) fn relaxed_edit(&self) -> Option<JqFilter> {
+        self.rewritten(relax::edit)
+    }
+
+    fn rewritten(&self, rewrite: fn(&mut syntax::Term<'_>) -> bool) -> Option<JqFilter> {
+        let code = &self.compiled.code;
+        let mut term = syntax::parse(code).ok()?;
+        let has_changed = rewrite(&mut term);
+        if has_changed { JqFilter::compile(code, &term).ok() } else { None }
+    }
+
+    fn compile(code: &str, term: &syntax::Term<'_>) -> Result<JqFilter, String> {
+        let program = compile::compile(term)?;
+        misplaced::check(&program.main)?;
+        let outline = Outline::of_expression(term);
         let guard = Guard {
             is_record: true,
             key: !outline.names_base64_of("key"),
@@ -139,8 +162,8 @@ impl JqFilter {
         let compiled = Compiled {
             code: code.to_owned(),
             program,
-            needed_to_decide: Demand::of_expression(&term, &Demand::TYPE_ONLY),
-            needed_for_results: Demand::of_expression(&term, &Demand::Whole),
+            needed_to_decide: Demand::of_expression(term, &Demand::TYPE_ONLY),
+            needed_for_results: Demand::of_expression(term, &Demand::Whole),
             outline,
             guard,
         };

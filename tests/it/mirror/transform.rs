@@ -7,7 +7,7 @@ use klog::internal::protocol::api::ApiKey;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::support::cli::{lines, ok_words, run_words, topic_config};
+use crate::support::cli::{klog, lines, ok, ok_words, run_words, text, topic_config};
 use crate::support::proxy::ProxiedNode;
 use crate::support::sandbox::{CommandOutput, Sandbox};
 use crate::support::system::KillOnDrop;
@@ -174,6 +174,56 @@ fn filter_on_values_keeps_the_tombstones_of_copied_keys() {
     ok_words(&node, "produce t -K = -Z", "other=\nb=\n");
     ok_words(&node, resumable, "");
     until_holds(&node, "c -K = -Z", "A=1\nB=1\nA=NULL\nB=NULL\n");
+}
+
+#[test]
+fn key_whose_newer_value_does_not_match_is_deleted_in_the_target() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K = -Z -H h=x", "a=1\nb=1\nc=1\nnever=2\na=2\na=3\nb=\n");
+    let deleted = "a=1 h=x,b=1 h=x,c=1 h=x,a=NULL ,b=NULL h=x,";
+    let cases: [(&[&str], &str); 9] = [
+        (&["--where", ".value == 1"], deleted),
+        (&["--grep", "v:1"], deleted),
+        (&["--map", "select(.value == 1)"], deleted),
+        (&["--map", "if .value == 1 then . else empty end"], deleted),
+        (&["--map", "if .value != 1 then empty end"], deleted),
+        (&["--map", "select(.value == 1 and .offset < 4)"], "a=1 h=x,b=1 h=x,c=1 h=x,"),
+        (&["--where", ".value == 1 and .offset < 5"], "a=1 h=x,b=1 h=x,c=1 h=x,a=NULL ,"),
+        // The target's key has the value of `c`.
+        (&["--map", r#"select(.value == 1) | .key = "k""#], "k=1 h=x,k=1 h=x,k=1 h=x,"),
+        (
+            &["--where", ".value == 1", "--map", ".headers = [] | .timestamp += .value * 1"],
+            "a=1 ,b=1 ,c=1 ,a=NULL ,b=NULL ,",
+        ),
+    ];
+    for (index, (flags, expected)) in cases.into_iter().enumerate() {
+        let target = format!("c{index}");
+        ok(&node, &[&["topic", "copy", "t", &target], flags].concat(), b"");
+        let copied = text(&node, &["consume", &target, "-e", "-Z", "-f", "%k=%s %h,"]);
+        assert_eq!(copied, expected, "{flags:?}");
+    }
+
+    let resumable = "topic copy t c --txn id --map select(.value==1)|.key|=ascii_upcase";
+    ok_words(&node, resumable, "");
+    ok_words(&node, "produce t -K =", "a=4\nnever=4\nc=4\n");
+    ok_words(&node, resumable, "");
+    until_holds(&node, "c -K = -Z", "A=1\nB=1\nC=1\nA=NULL\nB=NULL\nC=NULL\n");
+}
+
+#[test]
+fn copy_resumes_with_another_spelling_of_its_filters() {
+    let node = Node::start();
+    let copy = |flags: &[&str]| {
+        ok_words(&node, "produce t", "1\n");
+        let arguments = [&["topic", "copy", "t", "c", "--txn", "id"], flags].concat();
+        CommandOutput::from_output(&klog(&node, &arguments, b""))
+    };
+    copy(&["--where", r#".key!="a b""#, "--map", ".value+=1", "--sample", "100%"]).assert_success();
+    let respelled = ["--map", " .value += 1 # next", "--sample", "100.0%", "--jq"];
+    copy(&[&respelled[..], &[r#".key != "a b""#]].concat()).assert_success();
+    copy(&[&respelled[..], &[r#".key != "ab""#]].concat()).assert_failure(1, &["different filter"]);
+    until_holds(&node, "c", "2\n2\n");
 }
 
 #[test]

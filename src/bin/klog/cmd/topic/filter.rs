@@ -1,5 +1,7 @@
 //! The flags with which `topic copy` and `topic redrive` select records.
 
+mod hash;
+
 use klog::internal::records::filter::Predicate;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_offsets};
 use klog::internal::records::record::RecordView;
@@ -10,8 +12,6 @@ use klog::internal::tools::read::pipeline::{
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 use regex::Regex;
-use serde_json::json;
-use siphasher::sip::SipHasher;
 
 use crate::cmd::bad_records::ProblemCounts;
 use crate::cmd::pipeline::PipelineArgs;
@@ -34,6 +34,14 @@ pub struct FilterArgs {
     jq: Option<String>,
 }
 
+/// The flags that edit records.
+#[derive(Clone, Copy)]
+pub struct MapFlags<'a> {
+    pub code: Option<&'a str>,
+    /// Those of the key and of the value.
+    pub schemas: [Option<&'a str>; 2],
+}
+
 /// The validated flags.
 pub struct Filter {
     pub range: OffsetRange,
@@ -42,6 +50,8 @@ pub struct Filter {
     /// Identifies the selection and the map in checkpoints. `None` if all records are selected, and
     /// none is changed.
     pub hash: Option<u64>,
+    /// What releases up to 0.2.0 stored instead. It depends on the spelling of the flags.
+    pub released_hash: Option<u64>,
     /// Whether a filter says `.value != null`.
     pub excludes_tombstones: bool,
     pub pipeline: Pipeline,
@@ -54,10 +64,10 @@ impl Filter {
         Filter::with_map(args, None, ctx)
     }
 
-    /// Like [`Filter::new`], with an optional map and the values of the flags that define it.
+    /// Like [`Filter::new`], with an optional map.
     pub fn with_map(
         args: &FilterArgs,
-        map: Option<(Map, &[Option<&str>])>,
+        map_flags: Option<MapFlags<'_>>,
         ctx: &Context,
     ) -> anyhow::Result<Filter> {
         let range = parse_offsets(&args.offset, now_ms())?;
@@ -68,7 +78,7 @@ impl Filter {
             .into());
         }
 
-        let (map, map_flags) = map.unzip();
+        let map = map_flags.map(|flags| Map::parse(flags.code.unwrap_or("."))).transpose()?;
         let mut pipeline = Pipeline { map, ..args.pipeline.parse()? };
         if pipeline.map.is_some() && pipeline.on_error == OnError::Raw {
             let message =
@@ -86,8 +96,9 @@ impl Filter {
         Ok(Filter {
             range,
             has_relative_time: parse_offsets(&args.offset, now_ms() - 1000).ok() != Some(range),
-            hash: hash(args, range, map_flags),
-            excludes_tombstones: excludes_tombstones(args),
+            hash: hash::current(args, range, map_flags),
+            released_hash: hash::released(args, range, map_flags),
+            excludes_tombstones: excludes_tombstones(args, map_flags.and_then(|flags| flags.code)),
             pipeline,
             problem_counts: ProblemCounts::new(ctx.out),
             out: ctx.out,
@@ -126,61 +137,9 @@ impl Filter {
     }
 }
 
-fn excludes_tombstones(args: &FilterArgs) -> bool {
-    let test = Regex::new(r"\.value\s*!=\s*null|null\s*!=\s*\.value\b").expect("valid");
-    args.pipeline.filters().iter().any(|(_, code)| test.is_match(code))
-        || args.jq.as_ref().is_some_and(|code| test.is_match(code))
-}
-
-/// Returns the values of the environment variables that an expression names.
-pub fn variables_in(code: &str) -> Vec<Option<String>> {
-    let reference = Regex::new(r#"(?:^|[^.\w$])(?:env|\$ENV)(?:\.|\.?\[)"?(\w+)"#).expect("valid");
-    reference.captures_iter(code).map(|found| std::env::var(&found[1]).ok()).collect()
-}
-
-/// Checkpoints store the result, so it must stay the same in later releases.
-fn hash(args: &FilterArgs, range: OffsetRange, map: Option<&[Option<&str>]>) -> Option<u64> {
-    let PipelineArgs { grep, deserializer, .. } = &args.pipeline;
-    let mut filters = args.pipeline.filters();
-    if args.offset.is_empty() && filters.is_empty() && args.jq.is_none() && map.is_none() {
-        return None;
-    }
-    let offset = (!args.offset.is_empty()).then(|| args.offset.join(" "));
-    // The same text is another time in another time zone.
-    let times = [range.from, range.to]
-        .map(|bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None });
-    let mut lists = [grep.clone(), deserializer.clone()];
-    for list in &mut lists {
-        list.sort();
-    }
-    let mut parts = vec![json!(offset), json!(times), json!(lists), json!(args.jq)];
-
-    // The flags that 0.1.3 lacks count only if they are given.
-    filters.retain(|(flag, _)| *flag != "--grep");
-    filters.sort_unstable();
-    if !filters.is_empty() || map.is_some() {
-        parts.push(json!([filters, map]));
-    }
-    // With other values, the same conditions select other records.
-    let conditions = filters.iter().filter(|(flag, _)| *flag == "--where");
-    parts.extend(conditions.flat_map(|(_, code)| variables_in(code)).map(|value| json!(value)));
-    Some(SipHasher::new().hash(json!(parts).to_string().as_bytes()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn hash_of_the_released_flags_is_unchanged() {
-        let pipeline = PipelineArgs {
-            grep: vec!["v:b".to_owned(), "k:a".to_owned()],
-            deserializer: vec!["int32".to_owned()],
-            ..PipelineArgs::default()
-        };
-        let args = FilterArgs { offset: vec!["@7".to_owned()], pipeline, jq: Some(".a".into()) };
-        let range = OffsetRange { from: Some(OffsetExpr::Time(7)), to: None };
-        let released = br#"["@7",[7,null],[["k:a","v:b"],["int32"]],".a"]"#;
-        assert_eq!(hash(&args, range, None), Some(SipHasher::new().hash(released)));
-    }
+fn excludes_tombstones(args: &FilterArgs, map: Option<&str>) -> bool {
+    let test = r"(\.value\s*!=\s*null|null\s*!=\s*\.value\b)";
+    let has = |pattern: &str, code: &str| Regex::new(pattern).expect("valid").is_match(code);
+    args.pipeline.conditions.iter().chain(&args.jq).any(|code| has(test, code))
+        || map.is_some_and(|code| has(&format!(r"select\(\s*{test}"), code))
 }

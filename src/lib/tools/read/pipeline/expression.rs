@@ -26,14 +26,24 @@ impl Expression {
         code: &str,
         on_error: OnError,
     ) -> Result<Expression, ToolError> {
-        let filter = JqFilter::parse(code)?;
-        Ok(Expression {
+        Ok(Expression::new(name, JqFilter::parse(code)?, on_error))
+    }
+
+    /// Replaces the expression with the result of `relax`. Returns whether there is one.
+    pub(super) fn relax(&mut self, relax: fn(&JqFilter) -> Option<JqFilter>) -> bool {
+        let Some(filter) = relax(&self.filter) else { return false };
+        *self = Expression::new(self.name, filter, OnError::Skip);
+        true
+    }
+
+    fn new(name: &'static str, filter: JqFilter, on_error: OnError) -> Expression {
+        Expression {
             name,
             lenient: (on_error == OnError::Raw).then(|| filter.lenient()),
             needs: needs_of(&filter, JqFilter::may_use),
             condition_needs: needs_of(&filter, JqFilter::may_select_by),
             filter,
-        })
+        }
     }
 
     /// Returns what must be decoded for the results.

@@ -82,6 +82,17 @@ impl Pipeline {
         Worker { pipeline, decoder, problems: Vec::new() }
     }
 
+    /// Returns a pipeline that maps the tombstone of any record that this one selects, or `None` if
+    /// the key and the position alone decide about a record. It skips bad records.
+    pub fn for_tombstones(&self) -> Option<Pipeline> {
+        let mut pipeline = Pipeline { on_error: OnError::Skip, ..self.clone() };
+        let mut is_relaxed = pipeline.selection.relax();
+        if let Some(map) = &mut pipeline.map {
+            is_relaxed |= map.relax();
+        }
+        is_relaxed.then_some(pipeline)
+    }
+
     /// Returns what all stages together need.
     pub fn needs(&self) -> Needs {
         let map = self.map.as_ref().map(Map::needs).unwrap_or_default();
@@ -147,7 +158,7 @@ impl Worker {
     ) -> Result<Vec<InputRecord<'a>>, PipelineError> {
         let result = match (self.select_for_output(record), &mut self.pipeline.map) {
             (Ok(true), Some(map)) => map.apply(record, &mut self.decoder, &mut self.problems),
-            (Ok(true), None) => Ok(vec![reshape::unchanged(record)]),
+            (Ok(true), None) => Ok(vec![Map::unchanged(record)]),
             (Ok(false), _) => Ok(Vec::new()),
             (Err(error), _) => Err(error),
         };

@@ -9,7 +9,7 @@ use super::decode::{Decoder, Nesting, PartDecoder, json_string, schema_header, s
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, at};
 use super::expression::Expression;
 use super::needs::{Need, Needs};
-use crate::records::jq::{Edit, EditedRecord, FieldCheck, JqInput, UnknownField};
+use crate::records::jq::{Edit, EditedRecord, FieldCheck, JqFilter, JqInput, UnknownField};
 use crate::records::record::{InputHeader, InputRecord, RecordView};
 use crate::registry::serdes::{Decoded, RecordPart, Serializer};
 use crate::schema::Schema;
@@ -45,6 +45,23 @@ impl Map {
         Ok(Map { expression, fields, key_schema: None, value_schema: None })
     }
 
+    /// Returns a record as it is stored.
+    pub fn unchanged<'r>(record: &RecordView<'r>) -> InputRecord<'r> {
+        InputRecord {
+            topic: None,
+            partition: Some(record.partition),
+            timestamp: Some(record.timestamp).filter(|ms| *ms >= 0),
+            key: record.key.map(Cow::Borrowed),
+            value: record.value.map(Cow::Borrowed),
+            headers: Vec::from_iter(
+                record
+                    .headers
+                    .iter()
+                    .map(|header| (Cow::Borrowed(header.name), header.value.map(Cow::Borrowed))),
+            ),
+        }
+    }
+
     /// Returns whether the expression names the key, as one does that edits only some keys.
     pub fn names_key(&self) -> bool {
         self.expression.names("key") || self.expression.names("key_b64")
@@ -68,6 +85,13 @@ impl Map {
             kind: PipelineErrorKind::UnknownField { hint },
             message: format!("--map: {message}"),
         })
+    }
+
+    /// Removes the tests of the value and the headers by which the map drops records, and returns
+    /// whether there were any. The result is for tombstones, which have no fields to check.
+    pub(super) fn relax(&mut self) -> bool {
+        self.fields = FieldCheck::parse(".").expect("the expression is valid");
+        self.expression.relax(JqFilter::relaxed_edit)
     }
 
     pub(super) fn needs(&self) -> Needs {
@@ -135,30 +159,13 @@ impl Map {
     }
 }
 
-/// Returns a record as it is stored.
-pub(super) fn unchanged<'r>(record: &RecordView<'r>) -> InputRecord<'r> {
-    InputRecord {
-        topic: None,
-        partition: Some(record.partition),
-        timestamp: Some(record.timestamp).filter(|ms| *ms >= 0),
-        key: record.key.map(Cow::Borrowed),
-        value: record.value.map(Cow::Borrowed),
-        headers: Vec::from_iter(
-            record
-                .headers
-                .iter()
-                .map(|header| (Cow::Borrowed(header.name), header.value.map(Cow::Borrowed))),
-        ),
-    }
-}
-
 fn build<'r>(
     record: &RecordView<'r>,
     edit: EditedRecord,
     key: &Source<'_, 'r>,
     value: &Source<'_, 'r>,
 ) -> Result<InputRecord<'r>, PipelineError> {
-    let mut built = unchanged(record);
+    let mut built = Map::unchanged(record);
     if let Some(headers) = edit.headers {
         let owned = headers.into_iter().map(|(name, value)| (name.into(), value.map(Cow::Owned)));
         built.headers = owned.collect();

@@ -8,6 +8,7 @@ use super::expression::Expression;
 use super::needs::{Need, Needs};
 use crate::client::Partitioner;
 use crate::records::filter::RecordFilter;
+use crate::records::jq::JqFilter;
 use crate::records::record::RecordView;
 use crate::registry::serdes::{Decoding, Serializer};
 use crate::schema::Scalars;
@@ -38,12 +39,14 @@ impl Selection {
             && self.conditions.is_empty()
     }
 
-    /// Removes the filters that depend on the value, and returns whether there were any.
-    pub fn remove_value_filters(&mut self) -> bool {
-        let count = self.grep.len() + self.conditions.len();
-        self.grep.retain(|grep| !grep.reads_value());
-        self.conditions.retain(|condition| condition.condition_needs().value == Need::Unused);
-        self.grep.len() + self.conditions.len() < count
+    /// Removes the tests of the value and the headers, and returns whether there were any.
+    pub(super) fn relax(&mut self) -> bool {
+        let mut is_relaxed = !self.grep.iter().all(RecordFilter::reads_key);
+        self.grep.retain(RecordFilter::reads_key);
+        for condition in &mut self.conditions {
+            is_relaxed |= condition.relax(JqFilter::relaxed_condition);
+        }
+        is_relaxed
     }
 
     pub(super) fn needs(&self) -> Needs {

@@ -1,19 +1,20 @@
-//! Keeps deleted keys deleted in a copy that selects the records of a compacted topic by value.
+//! Keeps the target equal to the selected part of a compacted source.
 //!
-//! A tombstone has no value to match, so the target would keep its key forever. It is copied only
-//! if its key was: the others would reveal keys that the user did not select, and with `--append`
-//! delete records that the copy did not write.
+//! If the filters drop a tombstone or a key's newer value, the target would keep the older value
+//! forever. So it gets a tombstone, but only if the key was copied: the others would reveal keys that
+//! the user did not select, and with `--append` delete records that the copy did not write.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 
 use anyhow::Context as _;
 use klog::internal::records::offset_expr::OffsetRange;
-use klog::internal::records::record::InputRecord;
-use klog::internal::tools::admin::topic_config::effective;
+use klog::internal::records::record::{InputRecord, RecordView};
+use klog::internal::registry::serdes::RecordPart;
+use klog::internal::tools::admin::topic_config::policy_of;
 use klog::internal::tools::copy::resume::CopyPlan;
 use klog::internal::tools::read::blocking::read_records;
-use klog::internal::tools::read::pipeline::{OnError, Worker};
+use klog::internal::tools::read::pipeline::{Map, PipelineError, Worker};
 use klog::internal::tools::read::snapshot;
 
 use super::args::CopyArgs;
@@ -21,12 +22,24 @@ use super::clusters::Clusters;
 use crate::cmd::topic::filter::Filter;
 use crate::session::Session;
 
-/// Decides which of the tombstones that the filters drop are copied anyway.
+/// Decides which of the records that the filters drop delete a key in the target.
 pub struct Deletions {
-    /// The copy's pipeline, without its filters on the value.
-    pub worker: Worker,
-    /// The hashes of the copied keys, as they are in the target.
-    keys: HashSet<u64>,
+    /// The copy's pipeline, without its tests of the value and the headers.
+    worker: Worker,
+    edits_keys: bool,
+    /// False if neither topic is known to be compacted. Only a tombstone then deletes a key.
+    is_compacted: bool,
+    /// By the hash of each copied key, as it is in the target.
+    keys: HashMap<u64, CopiedKey>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct CopiedKey {
+    /// The hash of the source key that has set it last, unless that was in an earlier run. A map may
+    /// give several source keys one target key.
+    source: Option<u32>,
+    /// The source offset that has deleted it. After an aborted transaction, that record comes again.
+    deleted_at: Option<i64>,
 }
 
 impl Deletions {
@@ -37,23 +50,24 @@ impl Deletions {
         clusters: &Clusters,
         args: &CopyArgs,
     ) -> anyhow::Result<Option<Deletions>> {
-        let mut pipeline = filter.pipeline.clone();
-        let had_value_filters = pipeline.selection.remove_value_filters();
-        if !had_value_filters || filter.excludes_tombstones {
-            return Ok(None);
-        }
-        let configs = match clusters.source.topic_configs(&args.from) {
-            Ok(entries) => effective(&entries),
-            Err(error) if error.is_retriable() => return Err(clusters.source_error(error.into())),
-            Err(_) => return Ok(None),
+        let pipeline = filter.pipeline.for_tombstones().filter(|_| !filter.excludes_tombstones);
+        let Some(pipeline) = pipeline else { return Ok(None) };
+        let source = compacts(&clusters.source, &args.from);
+        let is_compacted = match source.map_err(|error| clusters.source_error(error))? {
+            Some(false) => return Ok(None),
+            Some(true) => true,
+            None if plan.existing_target.is_some() => {
+                compacts(clusters.target(), &args.to)? == Some(true)
+            }
+            None => args.overrides().any(|it| it.0 == "cleanup.policy" && it.1.contains("compact")),
         };
-        if !configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")) {
-            return Ok(None);
-        }
 
-        // A record that was not selected must not stop the copy.
-        pipeline.on_error = OnError::Skip;
-        let mut deletions = Deletions { worker: pipeline.worker(), keys: HashSet::new() };
+        let mut deletions = Deletions {
+            worker: pipeline.worker(),
+            edits_keys: pipeline.map.as_ref().is_some_and(Map::names_key),
+            is_compacted,
+            keys: HashMap::new(),
+        };
         if plan.resumes && !args.append {
             let read = deletions.read_keys(clusters.target(), args);
             read.context(format!("cannot read the keys that '{}' already has", args.to))?;
@@ -61,18 +75,52 @@ impl Deletions {
         Ok(Some(deletions))
     }
 
-    /// Notes that the target gets this key.
-    pub fn add(&mut self, key: Option<&[u8]>) {
-        if let Some(key) = key {
-            let hash = self.keys.hasher().hash_one(key);
-            self.keys.insert(hash);
+    /// Notes that the target gets `result` for `record`.
+    pub fn add(&mut self, record: &RecordView<'_>, result: &InputRecord<'_>) {
+        if let Some(key) = result.key.as_deref() {
+            let deleted_at = result.value.is_none().then_some(record.offset);
+            let copied = CopiedKey { source: Some(self.source_hash(record)), deleted_at };
+            self.keys.insert(self.keys.hasher().hash_one(key), copied);
         }
     }
 
-    /// Returns whether the key of this tombstone was copied.
-    pub fn includes(&self, tombstone: &InputRecord<'_>) -> bool {
-        let key = tombstone.key.as_deref();
-        key.is_some_and(|key| self.keys.contains(&self.keys.hasher().hash_one(key)))
+    /// Returns the tombstones that may stand in for a record that the filters have dropped.
+    pub fn candidates<'r>(
+        &mut self,
+        record: &RecordView<'r>,
+    ) -> Result<Vec<InputRecord<'r>>, PipelineError> {
+        if self.keys.is_empty() || record.value.is_some() && !self.is_compacted {
+            return Ok(Vec::new());
+        }
+        let tombstone = RecordView { value: None, ..*record };
+        let mut results = self.worker.map(&tombstone)?;
+        let is_unmapped = results.is_empty() && !self.worker.problems().is_empty();
+        if is_unmapped && !self.edits_keys {
+            // The map needs a value, but the key is known without it.
+            results.push(Map::unchanged(&tombstone));
+        }
+        if is_unmapped || record.value.is_some() {
+            // These headers were not selected, or not edited.
+            let schema_id = RecordPart::Key.header().as_bytes();
+            for result in &mut results {
+                result.headers.retain(|(name, _)| **name == *schema_id);
+            }
+        }
+        results.dedup_by(|one, other| one.key == other.key);
+        Ok(results)
+    }
+
+    /// Returns whether the target has a value that this candidate for `record` must delete.
+    pub fn is_due(&self, record: &RecordView<'_>, tombstone: &InputRecord<'_>) -> bool {
+        let hash = tombstone.key.as_deref().map(|key| self.keys.hasher().hash_one(key));
+        hash.and_then(|hash| self.keys.get(&hash)).is_some_and(|copied| {
+            copied.source.is_none_or(|source| source == self.source_hash(record))
+                && copied.deleted_at.is_none_or(|offset| record.offset <= offset)
+        })
+    }
+
+    fn source_hash(&self, record: &RecordView<'_>) -> u32 {
+        self.keys.hasher().hash_one(record.key) as u32
     }
 
     fn read_keys(&mut self, target: &Session, args: &CopyArgs) -> anyhow::Result<()> {
@@ -83,8 +131,21 @@ impl Deletions {
         let ranges = snapshot::ranges(endpoint, &tps, all, timeout, &target.out)?;
         let isolation = target.client.config().consumer.isolation;
         Ok(read_records(endpoint, ranges, isolation, &target.out, &mut |_, record| {
-            self.add(record.key);
+            let hash = self.keys.hasher().hash_one(record.key.unwrap_or_default());
+            match record.value {
+                Some(_) => self.keys.insert(hash, CopiedKey::default()),
+                None => self.keys.remove(&hash),
+            };
             Ok(())
         })?)
+    }
+}
+
+/// Returns whether a topic is compacted, or `None` if the broker refuses to say.
+fn compacts(session: &Session, topic: &str) -> anyhow::Result<Option<bool>> {
+    match session.topic_configs(topic) {
+        Ok(entries) => Ok(Some(policy_of(&entries).contains("compact"))),
+        Err(error) if error.is_retriable() => Err(error.into()),
+        Err(_) => Ok(None),
     }
 }

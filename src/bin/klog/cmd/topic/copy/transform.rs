@@ -7,15 +7,14 @@ use klog::internal::registry::RegistryClient;
 use klog::internal::registry::serdes::{Decoding, RecordPart, SchemaTranslator, TranslateError};
 use klog::internal::tools::copy::resume::SchemaIds;
 use klog::internal::tools::copy::{Transform, Transformed};
-use klog::internal::tools::read::pipeline::{Map, Worker};
+use klog::internal::tools::read::pipeline::{ProblemKind, Worker};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
-use regex::Regex;
 
 use super::args::CopyArgs;
 use super::deletions::Deletions;
 use crate::cmd::serializer::{SchemaOptions, serializer};
-use crate::cmd::topic::filter::{Filter, variables_in};
+use crate::cmd::topic::filter::{Filter, MapFlags};
 use crate::context::Context;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
@@ -109,19 +108,24 @@ impl<'a> RecordTransform<'a> {
         })
     }
 
-    /// Returns what to write for a tombstone that the pipeline has dropped.
-    fn map_dropped_tombstone<'r>(
+    /// Returns the tombstones to write for a record that the pipeline has dropped.
+    fn tombstones_for<'r>(
         &mut self,
         record: &RecordView<'r>,
     ) -> Result<Vec<InputRecord<'r>>, ToolError> {
         let Some(deletions) = &mut self.deletions else { return Ok(Vec::new()) };
-        let results = deletions.worker.map(record);
+        let results = deletions.candidates(record);
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
         for result in &mut results {
             let translated = self.translate(result);
             translated.map_err(|error| self.translation_error(error, record))?;
         }
-        results.retain(|result| self.deletions.as_ref().is_some_and(|it| it.includes(result)));
+        if let Some(deletions) = &mut self.deletions {
+            results.retain(|result| deletions.is_due(record, result));
+            for result in &results {
+                deletions.add(record, result);
+            }
+        }
         Ok(results)
     }
 
@@ -183,8 +187,10 @@ impl Transform for RecordTransform<'_> {
             return Ok(Transformed::Replaced(Vec::new()));
         }
         let results = self.worker.map(record);
-        if record.value.is_none() && results.as_ref().is_ok_and(Vec::is_empty) {
-            let tombstones = self.map_dropped_tombstone(record)?;
+        // A value that was skipped as a bad record may well have matched.
+        let is_skipped = self.worker.problems().iter().any(|it| it.kind == ProblemKind::Skipped);
+        if results.as_ref().is_ok_and(Vec::is_empty) && (record.value.is_none() || !is_skipped) {
+            let tombstones = self.tombstones_for(record)?;
             if !tombstones.is_empty() {
                 return Ok(Transformed::Replaced(tombstones));
             }
@@ -197,7 +203,7 @@ impl Transform for RecordTransform<'_> {
             let translated = self.translate(result);
             is_unchanged &= !translated.map_err(|error| self.translation_error(error, record))?;
             if let Some(deletions) = &mut self.deletions {
-                deletions.add(result.key.as_deref());
+                deletions.add(record, result);
             }
         }
         Ok(if is_unchanged { Transformed::Unchanged } else { Transformed::Replaced(results) })
@@ -206,19 +212,11 @@ impl Transform for RecordTransform<'_> {
 
 /// Validates the filters and `--map`. A schema flag alone converts every record.
 pub fn parse_filter(args: &CopyArgs, ctx: &Context) -> anyhow::Result<Filter> {
-    // A resumed copy may need a `?` after a field that its source no longer has.
-    let optional = Regex::new(r#"(\.\w+|["\]])\?"#).expect("valid");
-    let plain = args.map.as_deref().map(|code| optional.replace_all(code, "$1"));
-    let mut flags =
-        vec![plain.as_deref(), args.key_schema.as_deref(), args.value_schema.as_deref()];
-    if flags.iter().all(Option::is_none) {
+    let schemas = [args.key_schema.as_deref(), args.value_schema.as_deref()];
+    if args.map.is_none() && schemas == [None, None] {
         return Filter::new(&args.filter, ctx);
     }
-    let code = args.map.as_deref().unwrap_or(".");
-    // With another key, `hmac` would give the rest of the copy other pseudonyms.
-    let variables = variables_in(code);
-    flags.extend(variables.iter().map(Option::as_deref));
-    Filter::with_map(&args.filter, Some((Map::parse(code)?, &flags[..])), ctx)
+    Filter::with_map(&args.filter, Some(MapFlags { code: args.map.as_deref(), schemas }), ctx)
 }
 
 /// Fetches or registers the schemas of the flags, in the registry of the target.
