@@ -412,7 +412,8 @@ impl ClientError {
     }
 
     /// Copies the error for another caller. An I/O error keeps only its kind and message.
-    pub(crate) fn duplicate(&self) -> ClientError {
+    #[doc(hidden)]
+    pub fn duplicate(&self) -> ClientError {
         match self {
             ClientError::NoBroker { tried } => ClientError::NoBroker { tried: tried.clone() },
             ClientError::Connect { address, source, cause } => ClientError::Connect {

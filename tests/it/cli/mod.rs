@@ -17,6 +17,7 @@ mod follow;
 mod group;
 mod group_retries;
 mod input_limits;
+mod key_placement;
 mod lag;
 mod log;
 mod lost_responses;

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use crate::support::Node;
-use crate::support::cli::{ok, run_words};
+use crate::support::cli::{ok, ok_words, run_words};
 use crate::support::terminal::Terminal;
 use crate::support::transcript::check_against;
 
@@ -134,4 +134,98 @@ fn filters_and_csv_decode_in_a_pipe() {
     run("consume odd -e --grep k:x").assert_failure(1, &["cannot decode the key"]);
     run_words(&node, &format!("consume t -e {select} --registry {}", broken_registry()), "")
         .assert_failure(1, &["cannot decode the value"]);
+}
+
+/// Registers a record with one number, which is called `field`.
+fn register_field(node: &Node, url: &str, subject: &str, field: &str) {
+    let schema =
+        format!(r#"{{"type":"record","name":"R","fields":[{{"name":"{field}","type":"long"}}]}}"#);
+    ok_words(node, &format!("schema register {subject} - --type avro --registry {url}"), &schema);
+}
+
+#[test]
+fn plain_input_is_encoded_with_the_subject_of_its_topic() {
+    let (node, url) = node_with_registry();
+    register_field(&node, &url, "t-value", "debit");
+    register_field(&node, &url, "t-key", "id");
+    let produce =
+        |flags: &str, input| run_words(&node, &format!("produce --registry {url} {flags}"), input);
+    let last = || ok_words(&node, "consume t -e -o -1 -f %k{hex}:%s{hex}", "");
+    ok_words(&node, "topic create t -p 1", "");
+    for (flags, input, stored) in [
+        ("t", "{\"debit\":1}\n", ":000000000102"),
+        ("t -K=", "{\"id\":3}={\"debit\":2}\n", "000000000206:000000000104"),
+        ("t --input csv", "debit\n3\n", ":000000000106"),
+        ("-J", "{\"topic\":\"t\",\"value\":{\"debit\":4}}\n", ":000000000108"),
+        ("t --map .value.debit+=1", "{\"debit\":4}\n", ":00000000010a"),
+        ("t", "\0\0\0\0\x07x\n", ":000000000778"),
+        ("t -J -H __value_schema_id=x", "{\"value\":\"a\"}\n", ":61"),
+        ("t -K= -Z --key-schema raw", "k=\n", "6b:"),
+        ("t --value-schema raw", "{}\n", ":7b7d"),
+    ] {
+        produce(flags, input).assert_success();
+        assert_eq!(last(), stored, "{flags}");
+    }
+    produce("t", "text\n").assert_failure(1, &["subject 't-value'", "--value-schema raw"]);
+    assert_eq!(last(), ":7b7d");
+    produce("other", "{\"debit\":1}\n").assert_success();
+    assert_eq!(ok_words(&node, "consume other -e", ""), "{\"debit\":1}\n");
+}
+
+#[test]
+fn unreachable_registry_stops_only_the_producers_of_encoded_topics() {
+    let (node, url) = node_with_registry();
+    register_field(&node, &url, "encoded-value", "debit");
+    let record = "{\"debit\":1}\n";
+    ok_words(&node, &format!("produce encoded --registry {url}"), record);
+    ok_words(&node, "produce plain", record);
+    let broken = broken_registry();
+    run_words(&node, &format!("produce encoded --registry {broken}"), record)
+        .assert_failure(1, &["cannot reach the schema registry", "--value-schema raw"]);
+    ok_words(&node, &format!("produce plain --registry {broken}"), record);
+    assert_eq!(ok_words(&node, "consume plain -e", ""), record.repeat(2));
+}
+
+/// The line is as the first release with fingerprints wrote it. Never change it.
+#[test]
+fn dump_is_not_restored_where_its_id_is_another_schema() {
+    let plain = "{\"value\":\"plain\"}\n";
+    let encoded = r#"{"value_b64":"AAAAAAEC","value_schema_fingerprint":"fe81bcca24e106e5"}"#;
+    let dump = format!("{plain}{encoded}\n");
+    for (field, is_same) in [("debit", true), ("credit", false)] {
+        let (node, url) = node_with_registry();
+        register_field(&node, &url, "other-value", field);
+        // Without a known registry, the cluster's `_schemas` decides.
+        for (topic, flag) in [("a", format!(" --registry {url}")), ("b", String::new())] {
+            let restore = format!("produce {topic} -J{flag}");
+            if !is_same {
+                run_words(&node, &restore, &dump)
+                    .assert_failure(1, &["schema id 1 is another schema"]);
+                assert_eq!(ok_words(&node, &format!("consume {topic} -e"), ""), "");
+            }
+            ok_words(&node, &(restore + if is_same { "" } else { " --allow-loss" }), &dump);
+            assert_eq!(ok_words(&node, &format!("consume {topic} -e -f ."), ""), "..");
+        }
+    }
+}
+
+#[test]
+fn restored_registry_topic_never_gives_an_id_two_schemas() {
+    let (old, old_url) = node_with_registry();
+    register_field(&old, &old_url, "debits-value", "debit");
+    let dump = ok_words(&old, "consume _schemas -e -J", "");
+
+    let (used, used_url) = node_with_registry();
+    register_field(&used, &used_url, "credits-value", "credit");
+    run_words(&used, "produce _schemas -J", &dump).assert_failure(1, &["overwrite schema id 1"]);
+    let lines = ok_words(&old, "consume _schemas -e -K |", "");
+    run_words(&used, "produce _schemas -K |", &lines).assert_failure(1, &["overwrite schema id 1"]);
+    assert_eq!(ok_words(&used, "consume _schemas -e --grep v:debit", ""), "");
+
+    let empty = Node::start();
+    ok_words(&empty, "topic create _schemas -p 1 -c cleanup.policy=compact", "");
+    for count in [1, 2] {
+        ok_words(&empty, "produce _schemas -J", &dump);
+        assert_eq!(ok_words(&empty, "consume _schemas -e --grep v:debit -f .", "").len(), count);
+    }
 }

@@ -421,7 +421,7 @@ fn second_shipper_fences_the_first() {
     shipper.wait_for_stderr("resuming with transactional id");
     shipper.append("app.log", "2\n");
     assert_eq!(shipper.exit_code(), Some(1));
-    shipper.wait_for_stderr("another shipper has taken over");
+    shipper.wait_for_stderr("has taken over");
     shipper.append("app.log", "3\n");
     expect(&shipper, "1|2|3|");
 }
@@ -436,7 +436,7 @@ fn shipper_resumes_after_a_failed_transaction() {
     expect(&shipper, "1|");
     broker.set_disconnected(true);
     shipper.append("app.log", "2\n");
-    shipper.wait_for_stderr("resuming from the committed positions");
+    shipper.wait_for_stderr("resuming from the last commit");
     fs::remove_file(shipper.path("app.log")).unwrap();
     shipper.append("app.log", "3\n");
     broker.set_disconnected(false);
@@ -501,4 +501,18 @@ fn unsupported_flags_are_usage_errors() {
     ] {
         run_words(&node, &format!("produce {words}"), "").assert_failure(2, &[message]);
     }
+}
+
+#[test]
+fn positions_are_stored_in_the_named_progress_topic() {
+    let node = Node::start();
+    let mut shipper = shipper(&node, "--follow app.log --progress-topic team.progress");
+    for (line, expected) in [("1\n", "1|"), ("2\n", "1|2|")] {
+        shipper.append("app.log", line);
+        shipper.start();
+        expect(&shipper, expected);
+        assert_eq!(shipper.terminate(), Some(0));
+    }
+    assert!(ok_words(&node, "consume team.progress -e", "").contains("app.log"));
+    assert!(!ok_words(&node, "topic list --internal", "").contains("__klog-progress"));
 }

@@ -10,6 +10,9 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::session::registry;
 
+/// The selector that writes a part as it is, even if the topic has a subject.
+pub const RAW: &str = "raw";
+
 /// The other flags that the schema depends on.
 #[derive(Clone, Copy)]
 pub struct SchemaOptions<'a> {
@@ -28,6 +31,9 @@ pub fn serializer(
 ) -> anyhow::Result<Serializer> {
     let out = ctx.out;
     let url = options.registry;
+    if selector == RAW {
+        return Ok(Serializer::raw());
+    }
     // A subject such as `hi` is also a pack string, so here those must start with a byte order.
     let is_ambiguous = selector.chars().all(|letter| "bBhHiIqQcs".contains(letter));
     if !is_ambiguous && let Some(primitive) = Primitive::parse(selector) {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::topic_schemas::TopicSchemas;
 use super::{UNKNOWN_OUTCOME, blocking, dead_letter, record, topic_schemas, topics};
-use crate::client::{Header, NewRecord, Producer};
+use crate::client::{Header, NewRecord, Producer, RecordMetadata};
 use crate::console::error::{PageError, Result};
 use crate::console::render;
 use crate::console::request::PageRequest;
@@ -19,6 +19,8 @@ use crate::records::record::RecordView;
 use crate::registry::serdes::{RecordPart, Serializer};
 use crate::schema::Scalars;
 use crate::tools::copy::redrive::is_error_header;
+use crate::tools::write::target::{Origin, Target, TargetRules};
+use crate::tools::{Endpoint, Silent};
 use crate::types::PartitionIndex;
 
 type Nullable = Option<Vec<u8>>;
@@ -148,31 +150,46 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         return render::confirm(format!("{risk}\n\nProduce plain text anyway?"), "on");
     }
 
-    let headers: Vec<_> =
-        draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
-    let record = NewRecord {
-        key: draft.key.as_deref(),
-        value: draft.value.as_deref(),
-        headers: &headers,
-        timestamp: None,
-        partition,
-    };
-    let producer = {
-        let client = request.console.dedicated_client().await?;
-        Producer::new(&client, |_| {})
-    };
-    let sent = producer.topic(&topic).await?.send(&record).await;
-    let (partition, stored) = sent.map_err(|error| {
-        let is_in_doubt = error.is_retriable();
-        let error = PageError::from(error);
-        if is_in_doubt { error.with_line(UNKNOWN_OUTCOME) } else { error }
-    })?;
+    let (partition, stored) =
+        blocking(request, move |request| write(request, &draft, partition)).await?;
     let offset =
         stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
     render::done(
         format!("Produced to partition {partition}{offset}"),
         format!("/topics/{topic}/records"),
     )
+}
+
+/// Writes the record with a client of its own.
+fn write(
+    request: &PageRequest,
+    draft: &Draft,
+    partition: Option<PartitionIndex>,
+) -> Result<(PartitionIndex, RecordMetadata)> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(PageError::internal)?;
+    let client = runtime.block_on(request.console.dedicated_client())?;
+    let endpoint = Endpoint { client: &client, runtime: &runtime };
+    let producer = runtime.block_on(async { Producer::new(&client, |_| {}) });
+    let mut target = Target::new(endpoint, request.topic()?, TargetRules::default(), &Silent);
+    target.attach(&producer)?;
+
+    let headers: Vec<_> =
+        draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+    let mut record = NewRecord {
+        key: draft.key.as_deref(),
+        value: draft.value.as_deref(),
+        headers: &headers,
+        timestamp: None,
+        partition,
+    };
+    let admitted = target.admit(&mut record, Origin::default());
+    admitted.map_err(|error| PageError::from(error).with_line("The record was not sent."))?;
+    runtime.block_on(target.writer().send(&record)).map_err(|error| {
+        let is_in_doubt = error.is_retriable();
+        let error = PageError::from(error);
+        if is_in_doubt { error.with_line(UNKNOWN_OUTCOME) } else { error }
+    })
 }
 
 /// Explains why consumers may be unable to read a key or value that is sent as text.

@@ -68,6 +68,7 @@ pub(super) fn parse<'a>(input: &'a [u8], buffer: &mut Vec<u8>) -> Option<Canonic
             Field::Offset | Field::LeaderEpoch | Field::Broker if !fields.accept(b"null") => {
                 fields.integer()?;
             }
+            Field::KeyFingerprint | Field::ValueFingerprint => _ = fields.plain_string()?,
             Field::KeySchemaId | Field::ValueSchemaId => _ = fields.integer()?,
             _ => {}
         }
@@ -103,6 +104,8 @@ enum Field {
     Headers,
     KeySchemaId,
     ValueSchemaId,
+    KeyFingerprint,
+    ValueFingerprint,
 }
 
 impl Field {
@@ -134,6 +137,8 @@ impl<'a> Fields<'a> {
             b'k' if self.accept(b"\"key_schema_id\":") => Field::KeySchemaId,
             b'v' if self.accept(b"\"value\":") => Field::Value,
             b'v' if self.accept(b"\"value_schema_id\":") => Field::ValueSchemaId,
+            b'k' if self.accept(b"\"key_schema_fingerprint\":") => Field::KeyFingerprint,
+            b'v' if self.accept(b"\"value_schema_fingerprint\":") => Field::ValueFingerprint,
             b'h' if self.accept(b"\"headers\":") => Field::Headers,
             _ => return None,
         })

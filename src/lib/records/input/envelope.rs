@@ -50,6 +50,8 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
             b"offset" | b"Offset" | b"timestamp_type" | b"leader_epoch" | b"broker" => {}
             // kcat has decoded the data to JSON.
             b"key_schema_id" | b"value_schema_id" => {}
+            // The target of a restore reads these from the text.
+            b"key_schema_fingerprint" | b"value_schema_fingerprint" => {}
             b"key_error" | b"payload_error" => {
                 return Err(format!("kcat could not decode this record: {}", excerpt(value)));
             }

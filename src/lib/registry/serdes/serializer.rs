@@ -16,6 +16,7 @@ pub struct Serializer(Encoding);
 enum Encoding {
     Schema { prefix: Vec<u8>, codec: PayloadCodec },
     Primitive(Primitive),
+    Raw,
 }
 
 impl Serializer {
@@ -77,6 +78,11 @@ impl Serializer {
         Serializer(Encoding::Primitive(primitive))
     }
 
+    /// Writes the input as it is.
+    pub fn raw() -> Serializer {
+        Serializer(Encoding::Raw)
+    }
+
     fn with_id(id: i32, codec: PayloadCodec) -> Serializer {
         Serializer(Encoding::Schema {
             prefix: prefix::write(id, codec.schema.message_indexes()),
@@ -95,14 +101,15 @@ impl Serializer {
             Encoding::Primitive(primitive) => {
                 (Serializer::primitive(primitive.clone()), Decoding::Primitive(primitive))
             }
+            Encoding::Raw => (self, Decoding::Raw),
         }
     }
 
-    /// Returns the schema, unless this writes numbers or UUIDs.
+    /// Returns the schema, unless this writes numbers, UUIDs or raw bytes.
     pub fn schema(&self) -> Option<&Schema> {
         match &self.0 {
             Encoding::Schema { codec, .. } => Some(&codec.schema),
-            Encoding::Primitive(_) => None,
+            Encoding::Primitive(_) | Encoding::Raw => None,
         }
     }
 
@@ -110,7 +117,7 @@ impl Serializer {
     pub fn prefix(&self) -> &[u8] {
         match &self.0 {
             Encoding::Schema { prefix, .. } => prefix,
-            Encoding::Primitive(_) => &[],
+            Encoding::Primitive(_) | Encoding::Raw => &[],
         }
     }
 
@@ -137,6 +144,10 @@ impl Serializer {
                 codec.encode(json, scalars, out)
             }
             Encoding::Primitive(primitive) => primitive.encode(json, out),
+            Encoding::Raw => {
+                out.extend_from_slice(json);
+                Ok(())
+            }
         };
         if encoded.is_err() {
             out.truncate(start);

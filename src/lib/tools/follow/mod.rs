@@ -158,11 +158,6 @@ impl Follower {
         Ok(())
     }
 
-    /// Returns whether there are positions to store.
-    pub fn has_changes(&self) -> bool {
-        !self.is_first_run_stored || !self.catalog.changed.is_empty()
-    }
-
     /// Takes the entries to store, or with `None` to delete. If that fails, call
     /// [`Follower::restore`].
     pub fn take_changes(&mut self) -> Vec<(String, Option<String>)> {
@@ -234,6 +229,15 @@ impl Follower {
             };
         }
         Ok(None)
+    }
+
+    /// Returns how much of the current pass is left, as of its start.
+    pub fn unread_bytes(&self) -> u64 {
+        let unread = |(number, stamp): &(u64, Stamp)| {
+            let position = &self.catalog.generations.get(number)?.position;
+            Some(stamp.bytes.saturating_sub(position.fingerprint.offset))
+        };
+        self.pass.iter().filter_map(unread).sum()
     }
 
     /// Advances past the first `len` bytes of the latest chunk.

@@ -7,6 +7,7 @@ use encoding_rs::Encoding;
 use klog::internal::records::escape::unescape;
 use klog::internal::records::input::{DateOrder, DecimalMark};
 use klog::internal::records::time::{invalid_time_message, now_ms, parse_time};
+use klog::internal::tools::write::target::CreateSpec;
 use klog::types::WallMs;
 
 use super::follow_args::FollowArgs;
@@ -49,7 +50,8 @@ pub struct ProduceArgs {
     pub partition: Option<i32>,
     /// Partitioner [default: murmur2]
     ///
-    /// The default matches the Java client; kcat uses consistent_random.
+    /// The default matches the Java client; kcat uses consistent_random. A compacted topic keeps
+    /// the partitioner that has placed its keys.
     #[arg(long, value_name = "NAME", value_parser = PARTITIONERS, hide_short_help = true)]
     pub partitioner: Option<String>,
     /// Compression: none, gzip, snappy, lz4 or zstd
@@ -126,6 +128,9 @@ pub struct ProduceArgs {
     /// under TOPIC-value. Without a registry, or with bare:FILE, records get no schema id.
     /// Append #MESSAGE for a Protobuf message other than the first. SCHEMA can also be int16,
     /// int32, int64, float, double, uuid or a pack string such as '>q'.
+    ///
+    /// By default, a value without a schema id is encoded with the subject TOPIC-value, if the
+    /// registry has it. 'raw' sends values as they are.
     #[arg(long, value_name = "SCHEMA")]
     pub value_schema: Option<String>,
     /// Encode keys, like --value-schema
@@ -183,10 +188,17 @@ pub struct ProduceArgs {
     pub keep_expired: bool,
     /// Keep the input's partitions in a compacted topic
     ///
-    /// By default, the run stops before a record whose key maps to another partition, because a
-    /// later tombstone would not delete it.
+    /// By default, the run stops if the partitions do not fit the keys that the topic has, or its
+    /// partition count, because a later tombstone would not delete the record.
     #[arg(long, hide_short_help = true, conflicts_with = "partitioner")]
     pub keep_partitions: bool,
+    /// Write even if records would be lost or misread
+    ///
+    /// Includes --allow-expired and --keep-partitions. Also lets --partitioner differ from the one
+    /// that has placed the keys of a compacted topic, and writes schema ids, or records of
+    /// _schemas, that conflict with the registry.
+    #[arg(long, hide_short_help = true, conflicts_with = "keep_expired")]
+    pub allow_loss: bool,
     /// Accept CSV or TSV that may be misread
     ///
     /// That is a header that looks like a row of data, and a quoted TSV cell with a line break and
@@ -246,13 +258,6 @@ pub enum InputType {
     Json,
     Csv,
     Tsv,
-}
-
-/// The value of `--create`. `None` uses the broker's default.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CreateSpec {
-    pub partitions: Option<i32>,
-    pub replicas: Option<i16>,
 }
 
 const PARTITIONERS: [&str; 6] =

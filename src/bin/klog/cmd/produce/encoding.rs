@@ -2,12 +2,11 @@
 
 use anyhow::Context as _;
 use klog::client::{Header, NewRecord};
-use klog::internal::records::input::Framing;
 use klog::internal::registry::serdes::{RecordPart, Serializer};
 use klog::internal::schema::{Scalars, Schema, SchemaType};
 
 use super::options::Options;
-use crate::cmd::serializer::{SchemaOptions, serializer};
+use crate::cmd::serializer::{RAW, SchemaOptions, serializer};
 use crate::context::Context;
 
 /// Encodes records into buffers that it reuses.
@@ -26,15 +25,15 @@ struct PartEncoder {
 }
 
 impl RecordEncoder {
-    /// Fetches or registers the schemas. Returns `None` if the flags name none.
-    pub fn new(options: &Options, ctx: &Context) -> anyhow::Result<Option<RecordEncoder>> {
+    /// Fetches or registers the schemas. Without one, a part stays as it is.
+    pub fn new(options: &Options, ctx: &Context) -> anyhow::Result<RecordEncoder> {
         let schema_options = SchemaOptions {
             topic: options.topic.as_ref().map(|topic| topic.as_str()),
             registry: options.registry.as_deref(),
             proto_path: &options.proto_path,
         };
         let encoder = |part: RecordPart, selector: &Option<String>, scalars| {
-            let serializer = match selector {
+            let serializer = match selector.as_deref().filter(|selector| *selector != RAW) {
                 Some(selector) => Some(
                     serializer(selector, part, schema_options, ctx)
                         .context(format!("--{part}-schema"))?,
@@ -49,15 +48,9 @@ impl RecordEncoder {
                 buffer: Vec::new(),
             })
         };
-        let scalars = if matches!(options.framing, Framing::Csv(_) | Framing::Tsv(_)) {
-            Scalars::CsvCells
-        } else {
-            Scalars::Typed
-        };
         let key = encoder(RecordPart::Key, &options.key_schema, Scalars::Typed)?;
-        let value = encoder(RecordPart::Value, &options.value_schema, scalars)?;
-        Ok((key.serializer.is_some() || value.serializer.is_some())
-            .then_some(RecordEncoder { key, value }))
+        let value = encoder(RecordPart::Value, &options.value_schema, options.scalars())?;
+        Ok(RecordEncoder { key, value })
     }
 
     /// Returns the schema of values, if they are encoded with one.
@@ -91,6 +84,7 @@ impl RecordEncoder {
 
     /// Encodes the key and the value in place, or returns why one does not match its schema. Null
     /// stays null.
+    #[inline]
     pub fn encode<'r>(&'r mut self, record: &mut NewRecord<'r>) -> Result<(), String> {
         for (encoder, bytes) in
             [(&mut self.key, &mut record.key), (&mut self.value, &mut record.value)]

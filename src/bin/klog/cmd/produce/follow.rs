@@ -5,18 +5,14 @@ use std::{fs, io};
 
 use klog::client::Header;
 use klog::internal::os::sys::raise_descriptor_limit;
-use klog::internal::tools::CancellationToken;
-use klog::internal::tools::copy::progress::ProgressStore;
 use klog::internal::tools::follow::Follower;
-use klog::internal::tools::{Reporter as _, Side};
+use klog::internal::tools::write::job::replicas_of;
+use klog::internal::tools::{CancellationToken, Reporter as _, ToolError};
 
 use super::multiline::{TextFeeder, millis_until};
 use super::options::Options;
-use super::recovery::{Recovery, RejectedRecords};
 use super::sink::Sink;
-use super::stall::warn_when_stalled;
 use super::tracker::DeliveryTracker;
-use crate::error::{self, Code, Failure};
 use crate::output::stream_metadata;
 use crate::session::Session;
 
@@ -27,10 +23,6 @@ const PASS_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const TRANSACTION_TIME: Duration = Duration::from_millis(500);
 /// With `--rate`, a record waits at most this long for later ones.
 const PACED_TRANSACTION_TIME: Duration = Duration::from_millis(100);
-/// The wait after a failed transaction. It lets a shipper that has fenced this one announce itself.
-const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// How long after a signal the last transaction may take. The next run sends what it lacks.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Ships lines until a signal arrives, and adds their size to `bytes`.
 pub fn ship(
@@ -58,10 +50,9 @@ pub fn ship(
         shutdown,
         feeder: TextFeeder::new(sink, tracker, shutdown, 0, session.out),
         follower: Follower::new(options.follow.clone(), options.splitter.clone(), &outputs),
-        store: ProgressStore::new(id),
         commit_at: None,
         committed_bytes: 0,
-        is_failing: false,
+        behind_since: None,
     };
     let result = shipper.run(sink);
     *bytes += shipper.committed_bytes;
@@ -76,87 +67,45 @@ struct Shipper<'a> {
     shutdown: &'a CancellationToken,
     feeder: TextFeeder<'a>,
     follower: Follower,
-    store: ProgressStore,
     /// When the lines that were read must be committed.
     commit_at: Option<Instant>,
     committed_bytes: u64,
-    /// Whether a failure was reported, and nothing was committed since.
-    is_failing: bool,
+    /// When the files began to have unread lines.
+    behind_since: Option<Instant>,
 }
 
 impl Shipper<'_> {
     /// Resumes from the stored positions after each failure that can pass.
     fn run(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
-        let out = self.session.out;
         let mut result = self.attempt(sink);
         while let Err(error) = result {
-            let recovery = self.tracker.recovery().unwrap_or_else(|| Recovery::of(&error));
-            let is_interrupted =
-                self.shutdown.is_cancelled() && error::classify(&error).code == Code::Interrupted;
-            match recovery {
-                Recovery::Stop if !is_interrupted => return Err(error),
-                Recovery::Stop => sink.discard_transaction(),
-                Recovery::Skip(rejected) => {
-                    sink.rejected.extend(rejected);
-                    sink.discard_transaction();
-                }
-                Recovery::Retry(cause) => {
-                    if !self.is_failing {
-                        out.warn(format!("{cause}; resuming from the committed positions"));
-                    }
-                    self.is_failing = true;
-                    sink.discard_transaction();
-                    self.shutdown.wait_for(None, Some(RETRY_DELAY.as_millis() as u64))?;
-                }
-            }
-            if self.shutdown.is_cancelled() {
-                return Ok(());
-            }
-            result = self.resume(sink);
+            sink.delivery.recover(error)?;
+            result = match sink.delivery.open_topic() {
+                Ok(()) => self.attempt(sink),
+                Err(error) => Err(error.into()),
+            };
         }
         Ok(())
     }
 
-    fn resume(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
-        if self.store.is_superseded(self.session.endpoint(), &self.session.out)? {
-            let message = format!("another shipper has taken over transactional id '{}'", self.id);
-            let hint = "run one shipper for these files, or give each its own id with --txn";
-            return Err(Failure::failed(Code::Fenced, message).hint(hint).into());
-        }
-        sink.replace_producer()?;
-        self.attempt(sink)
-    }
-
     /// Ships with one producer, until it fails or a signal arrives.
     fn attempt(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
-        let session = self.session;
-        let replicas = self.replication_factor()?;
-        let entries =
-            self.store.open(session.endpoint(), sink.producer(), replicas, &session.out)?;
+        let entries = sink.delivery.job.load_progress(self.replication_factor()?)?;
         self.follower.restore(&entries)?;
         self.commit_at = None;
         self.feeder.bytes = self.committed_bytes;
-        let verb = if entries.is_empty() { "starting" } else { "resuming" };
-        if self.is_failing {
-            session.out.recovered(Side::Target);
-        } else {
-            session.out.info_once(format!("{verb} with transactional id '{}'", self.id));
+        if self.feeder.records == 0 {
+            let verb = if entries.is_empty() { "starting" } else { "resuming" };
+            self.session.out.info_once(format!("{verb} with transactional id '{}'", self.id));
         }
-
-        let client = session.client.clone();
-        let warn = warn_when_stalled(client, sink.setback(), self.tracker.clone(), session.out);
-        let monitor = session.enter(|| tokio::spawn(warn));
-        let result = self.ship(sink);
-        monitor.abort();
-        result
+        self.ship(sink)
     }
 
     /// Returns that of the topic, so that the positions survive what the records survive.
-    fn replication_factor(&self) -> anyhow::Result<Option<i16>> {
+    fn replication_factor(&self) -> Result<Option<i16>, ToolError> {
         let Some(topic) = &self.options.topic else { return Ok(None) };
         let info = self.session.block_on(self.session.client.topic(topic, false))?;
-        let counts = info.partitions.iter().map(|partition| partition.replicas.len());
-        Ok(counts.min().and_then(|count| i16::try_from(count).ok()).filter(|count| *count > 0))
+        Ok(replicas_of(&info))
     }
 
     fn ship(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
@@ -165,7 +114,8 @@ impl Shipper<'_> {
         while !self.shutdown.is_cancelled() {
             sink.wait_for_reader(self.shutdown);
             let has_read = self.send_chunk(sink)?;
-            sink.check()?;
+            sink.delivery.check()?;
+            self.report_lag();
             if has_read {
                 let now = Instant::now();
                 let next_send_at = sink.next_due().map_or(now, |due| due.max(now));
@@ -197,7 +147,7 @@ impl Shipper<'_> {
         let time = if sink.has_rate() { PACED_TRANSACTION_TIME } else { TRANSACTION_TIME };
         let commit_at = *self.commit_at.get_or_insert_with(|| Instant::now() + time);
         // A rejected line must find the transaction open.
-        sink.begin()?;
+        sink.delivery.job.begin()?;
 
         self.tracker.start_file(self.feeder.records + 1, chunk.name.to_owned());
         self.feeder.start_at(chunk.line);
@@ -211,34 +161,26 @@ impl Shipper<'_> {
 
     fn commit(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
         self.commit_at = None;
-        if !sink.is_open() && !self.follower.has_changes() {
-            return Ok(());
-        }
-        sink.begin()?;
         for (key, value) in self.follower.take_changes() {
-            self.store.put(&key, value.as_deref())?;
+            sink.delivery.job.put(&key, value.as_deref())?;
         }
-        let shutdown = self.shutdown;
-        let timeout = async {
-            shutdown.run_until_cancelled(std::future::pending::<()>()).await;
-            tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
-        };
-        self.session.block_on(async {
-            tokio::select! {
-                flushed = sink.producer().flush() => anyhow::Ok(flushed?),
-                () = timeout => Err(Failure::interrupted("interrupted").into()),
-            }
-        })?;
-        sink.check()?;
-        self.tracker.save_rejected()?;
-        sink.commit_flushed()?;
-
-        sink.rejected = RejectedRecords::default();
+        sink.delivery.commit()?;
         self.committed_bytes = self.feeder.bytes;
-        if self.is_failing {
-            self.is_failing = false;
-            self.session.out.warn("recovered: transactions commit again");
-        }
         Ok(())
+    }
+
+    /// Estimates the unread lines from their size, and from that of the lines so far.
+    fn report_lag(&mut self) {
+        let Some(status) = self.session.out.status() else { return };
+        let unread_bytes = self.follower.unread_bytes();
+        let line_bytes = self.feeder.bytes.checked_div(self.feeder.records).unwrap_or(0);
+        status.lag_records.set(unread_bytes.div_ceil(line_bytes.max(1)));
+        if unread_bytes == 0 {
+            self.behind_since = None;
+        } else if self.behind_since.is_none() {
+            self.behind_since = Some(Instant::now());
+        }
+        let behind = self.behind_since.map_or(Duration::ZERO, |since| since.elapsed());
+        status.lag_ms.set(u64::try_from(behind.as_millis()).unwrap_or(u64::MAX));
     }
 }

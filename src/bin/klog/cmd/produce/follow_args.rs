@@ -20,6 +20,13 @@ pub struct FollowArgs {
     #[arg(long, value_name = "PATTERN", value_parser = parse_pattern)]
     #[arg(conflicts_with_all = ["lines", "whole", "txn_every"])]
     pub follow: Vec<FilePattern>,
+    /// With --follow, store the positions in TOPIC
+    ///
+    /// The default is a topic whose name starts with __klog-progress-. TOPIC is created as a
+    /// compacted topic if it is missing. Give every run the same one.
+    #[arg(long, value_name = "TOPIC", requires = "follow", hide_short_help = true)]
+    #[arg(value_parser = TopicName::new)]
+    pub progress_topic: Option<TopicName>,
     /// Start a record only at a line that matches REGEX
     ///
     /// Other lines join the record before them, as in a stack trace. A record also ends after 500

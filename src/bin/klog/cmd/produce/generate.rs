@@ -73,7 +73,7 @@ impl<'a> GeneratedInput<'a> {
     /// Returns `None` without `--generate`.
     pub fn new(
         options: &'a Options,
-        encoder: Option<&mut RecordEncoder>,
+        encoder: &mut RecordEncoder,
     ) -> anyhow::Result<Option<GeneratedInput<'a>>> {
         let traffic = &options.traffic;
         let (true, Framing::Json(fields)) = (traffic.generates, &options.framing) else {
@@ -96,7 +96,7 @@ impl<'a> GeneratedInput<'a> {
             ..of_values
         };
 
-        let serializer = |part| encoder.as_deref().and_then(|encoder| encoder.serializer(part));
+        let serializer = |part| encoder.serializer(part);
         let values = match serializer(RecordPart::Value).zip(options.value_schema.as_ref()) {
             Some((serializer, name)) => generator_for(serializer, name, &of_values)?,
             None => generator_for_example(&options.input, &of_values)?,
@@ -115,10 +115,7 @@ impl<'a> GeneratedInput<'a> {
             };
 
         let needs_json = options.tee.is_some() || options.map.is_some();
-        let sends_avro = match encoder {
-            Some(encoder) if !needs_json => encoder.expect_avro_values(),
-            Some(_) | None => false,
-        };
+        let sends_avro = !needs_json && encoder.expect_avro_values();
         Ok(Some(GeneratedInput { options, fields, values, keys, sends_avro, start_ms }))
     }
 
@@ -182,7 +179,7 @@ impl<'a> GeneratedInput<'a> {
                 record.key = Some(Cow::Borrowed(&key));
             }
             stats.bytes += value.len() as u64;
-            sink.push(&record, &json, stats.records, shutdown)?;
+            sink.push(&record, &[], &json, stats.records)?;
         }
         progress.clear();
         Ok(())

@@ -242,13 +242,15 @@ fn read_source(
     loop {
         let sink = &mut *feeder.sink;
         sink.wait_for_reader(source.shutdown());
-        let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.send_now()) {
+        let mut filled = match source
+            .fill(bytes_max, sink.delivery.check_after_ms(), || sink.delivery.send_now())
+        {
             Ok(filled) => filled,
             Err(error) => {
                 return Ok(Some(anyhow::Error::from(error).context("cannot read the input")));
             }
         };
-        sink.check()?;
+        sink.delivery.check()?;
 
         if feeder.read == 0
             && let Err(failure) = feeder.check_start(source, out)
@@ -347,14 +349,14 @@ impl Feeder<'_, '_> {
             self.parser
                 .expect_avro_records()
                 .map_err(|reason| Failure::failed(Code::BadInput, reason))?;
-            if self.sink.value_schema().is_none() {
+            if !self.sink.has_value_schema() {
                 self.stats.warn_once([AVRO_AS_JSON], out);
             }
         }
         let first_line = source.bytes().split(|byte| *byte == b'\n').next().unwrap_or_default();
         if matches!(self.framing, Framing::JsonLines)
-            && self.sink.value_schema().is_none()
             && memchr::memmem::find(first_line, b"\"value_schema_id\":").is_some()
+            && !self.sink.has_value_schema()
         {
             self.stats.warn_once([KCAT_AVRO_AS_JSON], out);
         }
@@ -366,6 +368,9 @@ impl Feeder<'_, '_> {
             return Err(Failure::failed(Code::BadInput, message));
         }
         self.stats.warn_once(self.framing.encoding_warning(source.bytes()), out);
+        if self.stats.records == 0 {
+            self.sink.look_ahead(source.bytes());
+        }
         Ok(())
     }
 
@@ -492,7 +497,7 @@ impl Feeder<'_, '_> {
                             stop = Some(Stop::Signal);
                         }
                     } else {
-                        sink.push(&parsed, &rest[..consumed], number, shutdown)?;
+                        sink.push(&parsed, &[], &rest[..consumed], number)?;
                     }
                     stats.taken += 1;
                     if options.traffic.count == Some(stats.taken) {
@@ -527,7 +532,7 @@ impl Feeder<'_, '_> {
                 return Ok(stop);
             }
             if sink.is_paced() {
-                sink.check()?;
+                sink.delivery.check()?;
             }
             // This record was the whole input. Another step would yield an empty record.
             if matches!(framing, Framing::Whole) {

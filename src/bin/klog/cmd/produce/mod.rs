@@ -1,18 +1,16 @@
 //! `klog produce`: turns stdin or files into records.
 //!
-//! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes,
-//! sends) → DeliveryTracker (counts)`
+//! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes) →
+//! Delivery (target, job) → DeliveryTracker (counts)`
 
-mod auto_create;
 mod command;
-mod deleted_topics;
+mod delivery;
 mod encoding;
 mod failed_file;
 mod follow;
 mod follow_args;
 mod generate;
 mod input;
-mod loss;
 mod map;
 mod multiline;
 mod options;
@@ -21,17 +19,21 @@ mod recovery;
 mod replay;
 mod sink;
 mod source;
-mod stall;
 mod stdout;
 mod tracker;
 mod traffic;
 mod traffic_args;
-mod writers;
+mod transaction;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klog::client::Acks;
 use klog::internal::cluster::TrafficEvent;
+use klog::internal::records::input::Framing;
+use klog::internal::tools::write::target::{
+    SchemaFingerprints, SplitKeys, Subjects, TargetRules, create_deleted_topics,
+};
 use klog::internal::tools::{Reporter as _, Side};
 use serde::Serialize;
 use serde_json::Value;
@@ -41,15 +43,15 @@ use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::{count_of, format_size};
 use crate::process::signals;
-use crate::session::{self, CommandProperties, Session, SessionConfig};
+use crate::session::{self, CommandProperties, Session, SessionConfig, registry};
 use command::ProduceArgs;
 pub use command::command;
+use delivery::Delivery;
 use encoding::RecordEncoder;
 use generate::GeneratedInput;
 use input::{InputStats, read_inputs};
 use options::Options;
 use sink::Sink;
-use stall::warn_when_stalled;
 use stdout::BackgroundStdout;
 use tracker::DeliveryTracker;
 
@@ -90,21 +92,24 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let acks = config.client.producer.acks;
     let session = Session::open_parallel(config)?;
     let mut encoder = RecordEncoder::new(&options, ctx)?;
-    let generated = GeneratedInput::new(&options, encoder.as_mut())?;
+    let generated = GeneratedInput::new(&options, &mut encoder)?;
     let writes_stdout = options.tee.is_some() || options.report.is_some();
     let stdout = if writes_stdout { Some(BackgroundStdout::start(out)?) } else { None };
     let tracker = DeliveryTracker::new(&options, stdout.clone(), out)?;
-    let mut sink = Sink::new(&session, &options, encoder, tracker.clone(), stdout.clone(), out)?;
+    let rules = target_rules(&options, &session, ctx);
+    let delivery = Delivery::new(&session, &options, rules, tracker.clone())?;
+    let mut sink = Sink::new(delivery, encoder, stdout.clone())?;
 
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = signals::install(out)?;
+    sink.delivery.job.cancellation = Some(shutdown.clone());
 
     let started = Instant::now();
     let mut stats = InputStats::default();
     let result = if options.follows() {
         follow::ship(&session, &options, &mut sink, &tracker, &shutdown, &mut stats.bytes)
     } else {
-        spawn_monitors(&session, &options, &sink, &tracker, out);
+        spawn_monitors(&sink.delivery);
         if let Some(notice) = options.traffic.notice() {
             out.info(notice);
         }
@@ -114,11 +119,12 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     };
     let is_interrupted = (stats.is_interrupted || shutdown.is_cancelled())
-        && (stats.is_incomplete || sink.is_open());
-    let result = sink.finish_transaction(result, is_interrupted, &shutdown);
-    let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
+        && (stats.is_incomplete || sink.delivery.job.is_open());
+    let result = sink.delivery.finish_transaction(result, is_interrupted);
+    let transactions = options.txn.as_ref().map(|_| tracker.transactions());
     // Records that were read before an input error are still delivered.
-    let result = sink.close().and(result);
+    let closed = sink.close();
+    let result = if options.txn.is_some() { result.and(closed) } else { closed.and(result) };
     if result.is_ok() && tracker.is_clean() && !is_interrupted {
         out.recovered(Side::Target);
     }
@@ -169,11 +175,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
 fn client_config(options: &Options, ctx: &Context) -> anyhow::Result<SessionConfig> {
     // Apply the flags both before and after `-X`. Whether `enable.idempotence=true` is valid
     // depends on `--acks`, not on the profile's `acks`.
-    let mut required: Vec<(&str, &str)> =
-        options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
-    if options.txn.is_some() {
-        required.extend(TRANSACTION_PROPERTIES);
-    }
+    let required = required_properties(options);
     let defaults = if options.follows() { FOLLOW_DEFAULTS } else { DEFAULTS };
     let mut config =
         session::config_with(ctx, CommandProperties { defaults, required: &required })?;
@@ -188,24 +190,64 @@ fn client_config(options: &Options, ctx: &Context) -> anyhow::Result<SessionConf
     Ok(config)
 }
 
-/// Starts the tasks that report on the delivery of records and create deleted topics again.
-fn spawn_monitors(
-    session: &Session,
-    options: &Options,
-    sink: &Sink<'_>,
-    tracker: &DeliveryTracker,
-    out: Output,
-) {
-    let warn = warn_when_stalled(session.client.clone(), sink.setback(), tracker.clone(), out);
-    session.enter(|| tokio::spawn(warn));
+/// Returns the client properties that only `-X` overrides.
+fn required_properties(options: &Options) -> Vec<(&str, &str)> {
+    // The checks of a topic read a few of its records.
+    let mut required = vec![("fetch.min.bytes", "1")];
+    required.extend(options.properties.iter().map(|(key, value)| (*key, value.as_str())));
+    if options.txn.is_some() {
+        required.extend(TRANSACTION_PROPERTIES);
+    }
+    required
+}
+
+/// Returns what the flags mean for each topic.
+fn target_rules<'a>(options: &Options, session: &Session, ctx: &Context) -> TargetRules<'a> {
+    // The search for a local cluster's registry validates the brokers' properties again.
+    let mut quiet = ctx.quiet();
+    let required = required_properties(options).into_iter();
+    quiet.connection.property.splice(..0, required.map(|(key, value)| format!("{key}={value}")));
+    // A run without schema flags must work even if the registry's config is invalid.
+    let registry = registry::find(&quiet, options.registry.as_deref());
+    let registry = registry.unwrap_or_else(|error| {
+        ctx.out.warn(format!("cannot look for the topic's subjects: {error:#}"));
+        None
+    });
+    let mut fingerprints = None;
+    if matches!(options.framing, Framing::JsonLines) && !options.allows_loss {
+        let cluster = session.client.config().clone();
+        fingerprints = Some(Arc::new(SchemaFingerprints::new(registry.clone(), cluster)));
+    }
+    TargetRules {
+        allows_loss: options.allows_loss,
+        on_expired: options.expired,
+        names_partitioner: options.has_partitioner
+            || ctx.connection.property("partitioner").is_some(),
+        checks_partitions: options.partition.is_none() && !options.keeps_partitions,
+        split_keys: if options.has_partitioner { SplitKeys::Moved } else { SplitKeys::Ignore },
+        fingerprints,
+        subjects: registry.map(|registry| Subjects {
+            registry,
+            encodes_keys: options.key_schema.is_none(),
+            encodes_values: options.value_schema.is_none(),
+            scalars: options.scalars(),
+        }),
+        ..TargetRules::default()
+    }
+}
+
+/// Starts the tasks that report the first record and create deleted topics again.
+fn spawn_monitors(Delivery { session, options, tracker, job, .. }: &Delivery<'_>) {
     if TrafficEvent::is_expected() {
         session.enter(|| tokio::spawn(report_first_record(tracker.clone())));
     }
     // A transaction cannot outlive its topic.
     if options.txn.is_none() {
         let client = session.client.clone();
-        let create =
-            deleted_topics::create_again(client, sink.setback(), options.create.clone(), out);
+        let status = job.producer().retry_status();
+        let spec = options.create;
+        let out = session.out;
+        let create = async move { create_deleted_topics(client, status, spec, &out).await };
         session.enter(|| tokio::spawn(create));
     }
 }

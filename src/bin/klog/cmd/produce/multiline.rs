@@ -109,7 +109,7 @@ impl<'a> TextFeeder<'a> {
             let consumed = match self.parser.step_in_text(text, self.line) {
                 Ok(ParseStep::Record(parsed, consumed)) => {
                     self.records = number;
-                    sink.push_with(&parsed, headers, &text[..consumed], number, self.shutdown)?;
+                    sink.push(&parsed, headers, &text[..consumed], number)?;
                     consumed
                 }
                 Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => consumed,
@@ -145,9 +145,9 @@ impl<'a> TextFeeder<'a> {
             }
             let can_flush = self.splitter.flush_when_idle(source.bytes()) == Flush::Lines;
             let idle_ms = can_flush.then(|| millis_until(idle_at));
-            let wait_ms = idle_ms.into_iter().chain(sink.check_after_ms()).min();
-            let filled = source.fill(LINE_BYTES_MAX, wait_ms, || sink.send_now());
-            sink.check()?;
+            let wait_ms = idle_ms.into_iter().chain(sink.delivery.check_after_ms()).min();
+            let filled = source.fill(LINE_BYTES_MAX, wait_ms, || sink.delivery.send_now());
+            sink.delivery.check()?;
 
             if source.bytes().len() > held_len {
                 idle_at = Instant::now() + MULTILINE_IDLE;

@@ -11,11 +11,13 @@ use klog::internal::records::input::{
     CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat,
 };
 use klog::internal::records::output::OutputFormat;
+use klog::internal::schema::Scalars;
 use klog::internal::tools::follow::{FilePattern, LineSplitter};
 use klog::internal::tools::read::pipeline::Map;
+use klog::internal::tools::write::target::{CreateSpec, OnExpired};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
-use super::command::{CreateSpec, HeaderArg, InputType, ProduceArgs};
+use super::command::{HeaderArg, InputType, ProduceArgs};
 use super::traffic::Traffic;
 use crate::error::Failure;
 use crate::output;
@@ -28,6 +30,7 @@ pub struct Options {
     pub input: Input,
     /// The patterns of `--follow`, which replace the input.
     pub follow: Vec<FilePattern>,
+    pub progress_topic: Option<TopicName>,
     pub splitter: LineSplitter,
     pub framing: Framing,
     pub encoding: Option<&'static Encoding>,
@@ -48,6 +51,7 @@ pub struct Options {
     pub has_partitioner: bool,
     /// Whether a compacted topic also takes records in other partitions than their keys'.
     pub keeps_partitions: bool,
+    pub allows_loss: bool,
     pub allows_ambiguous: bool,
     pub timestamp: Option<WallMs>,
     pub expired: OnExpired,
@@ -60,17 +64,6 @@ pub struct Options {
     pub tee: Option<Vec<u8>>,
     /// The client properties that flags set.
     pub properties: Vec<(&'static str, String)>,
-}
-
-/// What to do with a record that is older than the retention of a topic.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub enum OnExpired {
-    /// Like `Keep` in a topic that the run has created. In any other, stop.
-    Stop,
-    /// Set `retention.ms=-1`.
-    Keep,
-    /// Write it anyway.
-    Allow,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -108,6 +101,20 @@ pub struct TxnOptions {
 impl Options {
     pub fn follows(&self) -> bool {
         !self.follow.is_empty()
+    }
+
+    /// Returns whether the input is CSV or TSV.
+    pub fn has_cells(&self) -> bool {
+        matches!(self.framing, Framing::Csv(_) | Framing::Tsv(_))
+    }
+
+    /// Returns how the values spell numbers and booleans.
+    pub fn scalars(&self) -> Scalars {
+        if self.has_cells() { Scalars::CsvCells } else { Scalars::Typed }
+    }
+
+    pub fn may_have_keys(&self) -> bool {
+        self.key.is_some() || !matches!(self.framing, Framing::Lines { key: None } | Framing::Whole)
     }
 
     /// Returns warnings about flags that are valid but probably mistaken.
@@ -156,10 +163,12 @@ impl Options {
             partition: args.partition.map(partition).transpose()?,
             has_partitioner: args.partitioner.is_some(),
             keeps_partitions: args.keep_partitions,
+            allows_loss: args.allow_loss,
             allows_ambiguous: args.allow_ambiguous,
             expired: on_expired(&args),
             txn,
             follow: args.following.follow,
+            progress_topic: args.following.progress_topic,
             splitter: LineSplitter { first_line: args.following.multiline },
             key_schema: args.key_schema,
             value_schema: args.value_schema,

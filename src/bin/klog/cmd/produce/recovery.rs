@@ -4,19 +4,18 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use klog::client::{ClientError, DeliveryReport, ErrorCode, NewRecord};
-use klog::internal::tools::copy::progress::is_recoverable;
-use klog::internal::tools::{ToolError, ToolErrorKind};
+use klog::internal::tools::write::job::is_recoverable;
 
 use crate::error::{Code, Failure};
 
 /// How to get past a failure.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub enum Recovery {
     /// Another attempt would fail too.
     #[default]
     Stop,
-    /// Wait, and resume from the stored positions. The text is the cause.
-    Retry(String),
+    /// Wait, and resume from the stored positions.
+    Retry(ClientError),
     /// Resume at once, and save these records instead of sending them.
     Skip(RejectedRecords),
 }
@@ -24,8 +23,11 @@ pub enum Recovery {
 impl Recovery {
     /// Judges the first batch of a transaction that has failed.
     pub fn after(delivery: &DeliveryReport, error: &ClientError, can_skip: bool) -> Recovery {
+        if is_recoverable(error) {
+            return Recovery::Retry(error.duplicate());
+        }
         if !(can_skip && RejectedRecords::is_verdict(error)) {
-            return Recovery::of_client(error);
+            return Recovery::Stop;
         }
         let mut rejected = RejectedRecords::default();
         delivery.failed(|_, record| {
@@ -33,27 +35,10 @@ impl Recovery {
         });
         if rejected.0.is_empty() { Recovery::Stop } else { Recovery::Skip(rejected) }
     }
-
-    pub fn of(error: &anyhow::Error) -> Recovery {
-        if let Some(error) = error.downcast_ref() {
-            return Recovery::of_client(error);
-        }
-        match error.downcast_ref::<ToolError>().map(|error| &error.kind) {
-            Some(ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) => {
-                Recovery::of_client(cause)
-            }
-            Some(ToolErrorKind::Unreadable) => Recovery::Retry(error.to_string()),
-            _ => Recovery::Stop,
-        }
-    }
-
-    fn of_client(error: &ClientError) -> Recovery {
-        if is_recoverable(error) { Recovery::Retry(error.to_string()) } else { Recovery::Stop }
-    }
 }
 
 /// The records that a broker has rejected for what they are, by their hashes, with its reasons.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct RejectedRecords(BTreeMap<u64, String>);
 
 impl RejectedRecords {

@@ -106,14 +106,14 @@ impl Replay {
         held.order_by_key(|held| (held.due_ms, held.number));
         for HeldRecord { record, input, number, due_ms } in held {
             let due = self.schedule(due_ms);
-            sink.check()?;
+            sink.delivery.check()?;
             sink.wait_for_reader(shutdown);
             let is_interrupted = sink.wait_until(due, shutdown)? || sink.pace(shutdown)?;
             if is_interrupted {
                 return Ok(true);
             }
             self.last_number = self.last_number.max(number);
-            sink.push(&record, &input, number, shutdown)?;
+            sink.push(&record, &[], &input, number)?;
         }
         Ok(false)
     }

@@ -1,72 +1,48 @@
-//! Applies the flags to each record and passes it to the producer.
+//! Applies the flags to each record, and paces the input.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::client::{
-    Acks, ClientError, DeliveryReport, ErrorCode, Header, NewRecord, Producer, PushError,
-    RetryStatus, TopicWriter,
-};
-use klog::internal::records::input::TableSchema;
-use klog::internal::records::output::OutputFormat;
+use klog::client::{Header, NewRecord};
+use klog::internal::records::input::{Framing, ParseStep, RecordParser, TableSchema};
 use klog::internal::records::record::InputRecord;
 use klog::internal::schema::Schema;
-use klog::internal::tools::{CancellationToken, Ready};
-use klog::types::{PartitionIndex, TopicName, WallMs};
+use klog::internal::tools::write::target::{EncodeBuffers, Origin};
+use klog::internal::tools::{CancellationToken, Ready, Reporter as _, ToolError, ToolErrorKind};
+use klog::types::{PartitionIndex, WallMs};
 
+use super::delivery::Delivery;
 use super::encoding::RecordEncoder;
-use super::failed_file::without_leading_line_breaks;
 use super::map::RecordMapper;
 use super::options::Options;
-use super::recovery::RejectedRecords;
 use super::stdout::BackgroundStdout;
-use super::tracker::{self, DeliveryTracker};
-use super::writers::TopicWriters;
-use crate::error::{self, Code, Failure};
-use crate::output::Output;
-use crate::output::report::count_of;
-use crate::session::Session;
+use crate::error::Failure;
 
 /// With `--rate`, a delay up to this long is scheduler jitter. A longer one is a pause in the
 /// input.
 const WAKEUP_DELAY_MAX: Duration = Duration::from_millis(10);
-/// See [`Sink::check_after_ms`].
-const CHECK_AFTER_MS: u64 = 100;
+/// How much of a dump its target sees before the first record is written.
+const LOOKAHEAD_BYTES_MAX: usize = 256 << 10;
 
-/// The hint for errors that mean that the transaction no longer exists.
-const TRANSACTION_ENDED_HINT: &str = "the transaction was ended by another client, or timed out; \
-     increase the timeout with -X transaction.timeout.ms=MS";
-
-/// The hint for input from a topic with more partitions.
-const MISSING_PARTITION_HINT: &str = "the input specifies partitions: repartition with \
-     --partitioner murmur2, add partitions with 'klog topic grow', or create a new topic with \
-     --create=N";
-
-/// A producer with its topics and transaction state.
+/// Takes the parsed records of a run.
 pub struct Sink<'a> {
-    session: &'a Session,
+    pub delivery: Delivery<'a>,
     options: &'a Options,
     mapper: Option<RecordMapper<'a>>,
-    encoder: Option<RecordEncoder>,
-    producer: Producer,
-    /// The writer for the topic on the command line, if there is one.
-    fixed_writer: Option<TopicWriter>,
-    writers: TopicWriters<'a>,
-    tracker: DeliveryTracker,
+    encoder: RecordEncoder,
+    buffers: EncodeBuffers,
+    /// The schema of values, if CSV cells or `--map` depend on it.
+    value_schema: Option<Schema>,
+    /// The start of a dump, until the target of its first record has seen it.
+    lookahead: Option<Vec<u8>>,
     stdout: Option<BackgroundStdout>,
     /// The pending output of `-T`.
     tee_buffer: Vec<u8>,
-    has_shown_partition_hint: bool,
-    reports_timestamps: bool,
     rate_limiter: Option<RateLimiter>,
-    /// Whether a transaction is open.
-    is_open: bool,
-    /// The number of records in the open transaction.
-    open_records: u64,
-    pub committed: Committed,
-    /// The records that a broker has rejected in an earlier attempt of the transaction.
-    pub rejected: RejectedRecords,
+    /// The number of records since the last commit of `--txn-every`.
+    uncommitted_records: u64,
+    /// The records and bytes that were pushed since the status was updated.
+    unreported: (u64, u64),
 }
 
 /// Implements `--rate`.
@@ -87,118 +63,72 @@ impl RateLimiter {
     }
 }
 
-/// The totals of the transactions that were committed.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Committed {
-    pub transactions: u64,
-    pub records: u64,
-}
-
-impl Committed {
-    /// Formats the totals as a suffix for an error message. It is empty if nothing was committed.
-    fn message_suffix(self) -> String {
-        if self.transactions == 0 {
-            return String::new();
-        }
-        let records = count_of(self.records, "record");
-        let transactions = count_of(self.transactions, "transaction");
-        format!("; committed earlier: {records}, {transactions}")
-    }
-}
-
 impl<'a> Sink<'a> {
-    /// Opens the topic, so that a missing one fails before any input is read.
     pub fn new(
-        session: &'a Session,
-        options: &'a Options,
-        encoder: Option<RecordEncoder>,
-        tracker: DeliveryTracker,
+        mut delivery: Delivery<'a>,
+        encoder: RecordEncoder,
         stdout: Option<BackgroundStdout>,
-        out: Output,
     ) -> anyhow::Result<Sink<'a>> {
-        let producer = new_producer(session, options, &tracker)?;
-        let mut sink = Sink {
-            session,
+        let options = delivery.options;
+        let mut value_schema = encoder.value_schema().cloned();
+        if (options.has_cells() || options.map.is_some())
+            && let (None, Some(target)) = (&value_schema, delivery.fixed_target())
+        {
+            value_schema = target.value_schema()?.cloned();
+        }
+        if !options.follows() {
+            delivery.job.begin()?;
+        }
+        Ok(Sink {
+            delivery,
             options,
-            mapper: RecordMapper::new(
-                options,
-                encoder.as_ref().and_then(RecordEncoder::value_schema),
-            ),
+            mapper: RecordMapper::new(options, value_schema.as_ref()),
             encoder,
-            producer,
-            fixed_writer: None,
-            writers: TopicWriters::new(session, options, out),
-            tracker,
+            buffers: EncodeBuffers::default(),
+            value_schema,
+            lookahead: None,
             stdout,
             tee_buffer: Vec::new(),
-            has_shown_partition_hint: false,
-            reports_timestamps: options.report.as_ref().is_some_and(OutputFormat::shows_time),
             rate_limiter: options.rate.map(|rate| RateLimiter {
                 period: Duration::from_secs_f64(1.0 / rate),
                 due: Instant::now(),
             }),
-            is_open: false,
-            open_records: 0,
-            committed: Committed::default(),
-            rejected: RejectedRecords::default(),
-        };
-
-        if let Some(topic) = &options.topic {
-            sink.fixed_writer = Some(sink.writers.open(&sink.producer, topic)?);
-        }
-        if !options.follows() {
-            sink.begin()?;
-        }
-        Ok(sink)
-    }
-
-    /// Replaces the producer after a failed transaction, which fences the old one.
-    pub fn replace_producer(&mut self) -> anyhow::Result<()> {
-        self.producer = new_producer(self.session, self.options, &self.tracker)?;
-        if let Some(topic) = &self.options.topic {
-            self.fixed_writer = Some(self.writers.open(&self.producer, topic)?);
-        }
-        Ok(())
-    }
-
-    /// Aborts a transaction whose records will be sent again.
-    pub fn discard_transaction(&mut self) {
-        self.abort();
-        self.is_open = false;
-        self.open_records = 0;
-        self.tracker.on_abort();
-    }
-
-    pub fn producer(&self) -> &Producer {
-        &self.producer
+            uncommitted_records: 0,
+            unreported: (0, 0),
+        })
     }
 
     pub fn options(&self) -> &'a Options {
         self.options
     }
 
-    /// Returns the schema of values, if they are encoded with one.
-    pub fn value_schema(&self) -> Option<&Schema> {
-        self.encoder.as_ref()?.value_schema()
+    /// Returns whether a flag or the topic's subject gives values a schema.
+    pub fn has_value_schema(&mut self) -> bool {
+        let target = self.delivery.fixed_target();
+        self.value_schema.is_some()
+            || target.is_some_and(|target| !matches!(target.value_schema(), Ok(None)))
     }
 
     /// Returns what a CSV reader needs to know to convert cells for that schema.
     pub fn table_schema(&self) -> TableSchema {
         TableSchema {
-            columns: self.value_schema().map(Schema::columns).unwrap_or_default(),
+            columns: self.value_schema.as_ref().map(Schema::columns).unwrap_or_default(),
             names: self.options.columns.clone(),
             locale: self.options.locale.clone(),
             allows_ambiguous: self.options.allows_ambiguous,
         }
     }
 
-    /// Returns the producer's last retriable errors.
-    pub fn setback(&self) -> Arc<RetryStatus> {
-        self.producer.retry_status()
+    /// Takes the first bytes of the input, if its records may have partitions or schema ids.
+    pub fn look_ahead(&mut self, bytes: &[u8]) {
+        let is_dump = matches!(self.options.framing, Framing::JsonLines | Framing::Format(_));
+        if is_dump && self.mapper.is_none() {
+            self.lookahead = Some(bytes[..bytes.len().min(LOOKAHEAD_BYTES_MAX)].to_vec());
+        }
     }
 
-    /// Sends a record. `number` counts from 1, and `input` is the text that the record was parsed
-    /// from.
+    /// Sends a record. `number` counts from 1, `input` is the text that the record was parsed from,
+    /// and the `extra` headers follow all others.
     ///
     /// A record that completes a transaction commits it at once, because the next record may take
     /// long to arrive.
@@ -206,161 +136,60 @@ impl<'a> Sink<'a> {
     pub fn push(
         &mut self,
         parsed: &InputRecord<'_>,
-        input: &[u8],
-        number: u64,
-        shutdown: &CancellationToken,
-    ) -> anyhow::Result<()> {
-        self.push_with(parsed, &[], input, number, shutdown)
-    }
-
-    /// Like [`Sink::push`], with headers that follow all others.
-    pub fn push_with(
-        &mut self,
-        parsed: &InputRecord<'_>,
         extra: &[Header<'_>],
         input: &[u8],
         number: u64,
-        shutdown: &CancellationToken,
     ) -> anyhow::Result<()> {
-        self.begin()?;
-        if let Some(mapper) = &mut self.mapper {
-            let records = match mapper.apply(parsed) {
-                Ok(records) => records,
-                Err(error) if error.kind.is_bad_record() => {
-                    let input = without_leading_line_breaks(&self.options.framing, input);
-                    self.tracker.reject_input(number, input, &error.message);
-                    Vec::new()
+        self.delivery.job.begin()?;
+        self.unreported.0 += 1;
+        self.unreported.1 += input.len() as u64;
+        let origin = origin_of(parsed, input, number);
+        match self.mapper.as_mut().map(|mapper| mapper.apply(parsed)) {
+            None => self.send(parsed, extra, origin)?,
+            Some(Ok(records)) => {
+                for record in &records {
+                    self.send(record, extra, origin)?;
                 }
-                Err(error) => return Err(Failure::from(error).into()),
-            };
-            for record in &records {
-                self.send(record, extra, input, number, shutdown)?;
-                self.open_records += 1;
             }
-        } else {
-            self.send(parsed, extra, input, number, shutdown)?;
-            self.open_records += 1;
+            Some(Err(error)) if error.kind.is_bad_record() => {
+                self.delivery.reject_input(origin, &error.message);
+            }
+            Some(Err(error)) => return Err(Failure::from(error).into()),
         }
-        match self.options.txn.as_ref().and_then(|txn| txn.every) {
-            Some(every) if self.open_records >= every => self.commit(shutdown),
-            Some(_) | None => Ok(()),
-        }
-    }
 
-    /// Begins a transaction if `--txn` is set and none is open.
-    pub fn begin(&mut self) -> anyhow::Result<()> {
-        if self.options.txn.is_some() && !self.is_open {
-            self.session.block_on(self.producer.begin())?;
-            self.is_open = true;
+        let every = self.options.txn.as_ref().and_then(|txn| txn.every);
+        if every.is_some_and(|every| self.uncommitted_records >= every) {
+            self.uncommitted_records = 0;
+            self.delivery.commit()?;
         }
         Ok(())
     }
 
-    /// Returns whether a transaction is open.
-    pub fn is_open(&self) -> bool {
-        self.is_open
-    }
-
-    /// Encodes a record and passes it to the producer. A record that is rejected is reported to the
-    /// tracker, and `Err` means that no more records can be sent.
+    /// Encodes and sends a record. `Err` means that no more records can be sent.
     fn send(
         &mut self,
         parsed: &InputRecord<'_>,
         extra: &[Header<'_>],
-        input: &[u8],
-        number: u64,
-        shutdown: &CancellationToken,
-    ) -> anyhow::Result<()> {
-        let mut headers = headers_of(self.options, parsed, extra);
-        if let Some(encoder) = &self.encoder {
-            headers.to_mut().retain(|header| !encoder.replaces(header));
+        origin: Origin<'_>,
+    ) -> Result<(), ToolError> {
+        if self.lookahead.is_some() {
+            self.show_lookahead(parsed)?;
         }
+        self.uncommitted_records += 1;
+        let headers = headers_of(self.options, &self.encoder, parsed, extra);
         let mut record = record_of(self.options, parsed, &headers);
         // `-T` prints the value as it was before encoding.
-        let NewRecord { value, timestamp, partition, .. } = record;
-
-        if let Some(encoder) = &mut self.encoder
-            && let Err(reason) = encoder.encode(&mut record)
-        {
-            let input = without_leading_line_breaks(&self.options.framing, input);
-            self.tracker.reject_input(number, input, &reason);
-            return Ok(());
-        }
-        if self.reports_timestamps {
-            record.timestamp = Some(self.tracker.record_timestamp(number, timestamp));
-        }
-        if partition.is_none() && record.key.is_some() {
-            self.writers.record_key_partitioning();
-        }
-
-        let topic = self.options.topic.as_ref().map(TopicName::as_str).or(parsed.topic.as_deref());
-        let writer = match (&mut self.fixed_writer, topic) {
-            (Some(writer), _) => Ok((writer, &mut self.writers.guard)),
-            (None, Some(topic)) => self.writers.get_or_open(&self.producer, topic),
-            (None, None) => {
-                Err(Failure::failed(Code::NoTopic, "no topic in the record or on the command line"))
-            }
-        };
-        let (writer, guard) = match writer {
-            Ok(opened) => opened,
-            Err(failure) => {
-                self.tracker.reject(number, topic, &record, failure);
-                return Ok(());
-            }
-        };
-
-        guard.check(writer, &record, number)?;
-        if let Some(failure) = self.rejected.find(&record) {
-            self.tracker.reject(number, topic, &record, failure);
+        let value = record.value;
+        if let Err(reason) = self.encoder.encode(&mut record) {
+            self.delivery.reject_input(origin, &reason);
             return Ok(());
         }
 
-        let tag = tracker::tag(number, partition);
-        let pushed = loop {
-            match writer.push(&record, tag) {
-                Err(PushError::Full { bytes_len }) if self.options.txn.is_some() => {
-                    let capacity = self.producer.wait_for_capacity(bytes_len);
-                    let waited = self.session.block_on(shutdown.run_until_cancelled(capacity));
-                    waited.ok_or_else(interrupted_in_flight)?;
-                }
-                // Outside a transaction, a record that was read is delivered even after a signal.
-                Err(PushError::Full { .. }) => break writer.push_blocking(&record, tag),
-                pushed => break pushed,
-            }
-        };
-
-        match pushed {
-            Ok(_) => self.tracker.count_sent(),
-            // The flags name the topic and the partition, so every other record would fail too.
-            Err(PushError::NoPartition { tp, partitions_count })
-                if self.options.partition.is_some() && self.options.topic.is_some() =>
-            {
-                return Err(ClientError::UnknownPartition { tp, partitions_count }.into());
-            }
-            Err(PushError::Closed) => return Err(writer.close_reason().into()),
-            Err(ref error @ PushError::NoPartition { ref tp, .. }) => {
-                if self.writers.ensure_partition(&self.producer, tp) {
-                    // The topic has the partition now, so retry.
-                    return self.send(parsed, extra, input, number, shutdown);
-                }
-                let mut failure = Failure::failed(Code::UnknownPartition, error.to_string());
-                if self.options.partition.is_none() && !self.has_shown_partition_hint {
-                    self.has_shown_partition_hint = true;
-                    failure = failure.hint(MISSING_PARTITION_HINT);
-                }
-                self.tracker.reject(number, topic, &record, failure);
-            }
-            Err(error @ PushError::TooLarge { .. }) => {
-                let failure =
-                    Failure::failed(Code::Kafka(ErrorCode::MessageTooLarge), error.to_string());
-                self.tracker.reject(number, topic, &record, failure);
-            }
-            Err(error @ PushError::Full { .. }) => {
-                let failure = Failure::failed(Code::NotStored, error.to_string());
-                self.tracker.reject(number, topic, &record, failure);
-            }
+        let topic = parsed.topic.as_deref();
+        let Some(index) = self.delivery.route(topic, &record, origin.number) else { return Ok(()) };
+        if !self.delivery.send(index, record, &mut self.buffers, origin)? {
+            return Ok(());
         }
-
         if let Some(rate_limiter) = &mut self.rate_limiter {
             rate_limiter.on_send(Instant::now());
         }
@@ -371,125 +200,61 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
+    /// Lets the target of the `first` record judge those that follow it, before any is written.
+    #[cold]
+    fn show_lookahead(&mut self, first: &InputRecord<'_>) -> Result<(), ToolError> {
+        let options = self.options;
+        let lookahead = self.lookahead.take().unwrap_or_default();
+        let Some(target) = self.delivery.find_target(first.topic.as_deref()) else { return Ok(()) };
+        let mut parser = RecordParser::new(&options.framing);
+        let mut rest = &lookahead[..];
+        let mut number = 0;
+        while options.traffic.count != Some(number) {
+            let (parsed, consumed) = match parser.step(rest, false) {
+                Ok(ParseStep::Record(parsed, consumed)) => (Some(parsed), consumed),
+                Ok(ParseStep::Skip(consumed)) => (None, consumed),
+                Ok(ParseStep::Padding(consumed)) => {
+                    rest = &rest[consumed..];
+                    continue;
+                }
+                Ok(ParseStep::More) | Err(_) => break,
+            };
+            let input = &rest[..consumed];
+            rest = &rest[consumed..];
+            number += 1;
+            let has_target =
+                |it: &InputRecord<'_>| options.topic.is_some() || it.topic == first.topic;
+            let Some(parsed) = parsed.filter(has_target) else { continue };
+
+            let headers = headers_of(options, &self.encoder, &parsed, &[]);
+            let mut record = record_of(options, &parsed, &headers);
+            if self.encoder.encode(&mut record).is_err() {
+                continue;
+            }
+            match target.encode(&mut record, &mut self.buffers) {
+                Err(error) if matches!(error.kind, ToolErrorKind::RecordRejected) => continue,
+                encoded => encoded?,
+            };
+            target.expect(&record, origin_of(&parsed, input, number))?;
+        }
+        Ok(())
+    }
+
     pub fn record_bytes_max(&self) -> usize {
-        self.session.client.config().producer.request_bytes_max
+        self.delivery.session.client.config().producer.request_bytes_max
     }
 
-    /// Fails if the transaction can no longer be committed, so that reading stops early.
-    pub fn check(&self) -> anyhow::Result<()> {
-        if self.options.txn.is_some() && self.tracker.has_failed_transaction() {
-            return Err(Failure::failed(Code::NotStored, "a record was not stored").into());
-        }
-        Ok(())
-    }
-
-    /// Returns how long to wait for input before the next [`Sink::check`]. A failed transaction
-    /// must be aborted promptly, because it blocks `read_committed` consumers while it is open.
-    pub fn check_after_ms(&self) -> Option<u64> {
-        // Race: check for pending records first. A record that fails between the two checks is then
-        // seen by one of them.
-        (self.options.txn.is_some()
-            && (self.tracker.settled_if_pending().is_some()
-                || self.tracker.has_failed_transaction()))
-        .then_some(CHECK_AFTER_MS)
-    }
-
-    fn commit(&mut self, shutdown: &CancellationToken) -> anyhow::Result<()> {
-        self.check()?;
-        // Reading a file is quick, so this is the wait that a user is likely to interrupt.
-        let flushed = self.session.block_on(shutdown.run_until_cancelled(self.producer.flush()));
-        flushed.ok_or_else(interrupted_in_flight)??;
-        self.commit_flushed()
-    }
-
-    /// Commits a transaction whose records have their delivery results.
-    pub fn commit_flushed(&mut self) -> anyhow::Result<()> {
-        self.session.block_on(self.producer.commit())?;
-        self.is_open = false;
-        self.tracker.on_commit();
-        self.committed.transactions += 1;
-        self.committed.records += std::mem::take(&mut self.open_records);
-        Ok(())
-    }
-
-    /// Commits the open transaction if all input was sent, and aborts it otherwise. The error then
-    /// states what happened to the transaction. Without `--txn`, returns `input_result`.
-    pub fn finish_transaction(
-        &mut self,
-        input_result: anyhow::Result<()>,
-        is_interrupted: bool,
-        shutdown: &CancellationToken,
-    ) -> anyhow::Result<()> {
-        let Some(txn) = &self.options.txn else { return input_result };
-        let result = if input_result.is_err() {
-            input_result
-        } else if is_interrupted {
-            Err(Failure::interrupted("interrupted before the end of the input").into())
-        } else if self.is_open {
-            self.commit(shutdown)
-        } else {
-            // Records may have been rejected since the last commit, outside any transaction.
-            self.check()
-        };
-        let Err(error) = result else { return Ok(()) };
-
-        if self.options.follows() && !self.is_open {
-            return Err(error);
-        }
-        let earlier = self.committed.message_suffix();
-        // The commit may have succeeded, so the transaction must not be reported as aborted.
-        if let Some(ClientError::Undecided { .. }) = error.downcast_ref() {
-            let failure = error::classify(&error);
-            return Err(Failure { message: failure.message + &earlier, ..failure }.into());
-        }
-
-        let mut failure =
-            self.tracker.take_transaction_failure().unwrap_or_else(|| error::classify(&error));
-        if [ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidTxnState]
-            .map(Code::from)
-            .contains(&failure.code)
-        {
-            failure = failure.hint(TRANSACTION_ENDED_HINT);
-        }
-
-        let state = self.abort();
-        let message = format!("{}; transaction '{}' {state}{earlier}", failure.message, txn.id);
-        Err(Failure { message, ..failure }.into())
-    }
-
-    /// Aborts the transaction if it is open. Returns what happened to it, for an error message.
-    fn abort(&mut self) -> String {
-        if !self.is_open {
-            return "was not open".to_owned();
-        }
-        match self.session.block_on(self.producer.abort()) {
-            // The producer that fenced this one has aborted the transaction.
-            Ok(()) | Err(ClientError::Fenced { .. }) => {
-                "was aborted: read_committed consumers see none of its records".to_owned()
-            }
-            Err(error) => {
-                let seconds = self.session.client.config().producer.transaction_timeout.as_secs();
-                format!(
-                    "was not committed and will time out after {seconds} s, because the abort \
-                     failed: {error}"
-                )
-            }
-        }
-    }
-
-    /// Sends the buffered records because the input has paused, unless `linger.ms` is set.
-    pub fn send_now(&self) {
-        if self.session.client.config().producer.linger.is_none() {
-            self.producer.send_now();
-        }
-    }
-
-    /// Flushes the output of `-T` and `--failed`.
+    /// Flushes the output of `-T` and `--failed`, and updates the status.
     fn flush_outputs(&mut self) {
-        self.tracker.flush();
+        self.delivery.tracker.flush();
         if let Some(stdout) = &self.stdout {
             stdout.write(&self.tee_buffer);
             self.tee_buffer.clear();
+        }
+        if let Some(status) = self.delivery.session.out.status() {
+            let (records, bytes) = std::mem::take(&mut self.unreported);
+            status.records_in.add(records);
+            status.bytes_in.add(bytes);
         }
     }
 
@@ -497,7 +262,7 @@ impl<'a> Sink<'a> {
     pub fn wait_for_reader(&mut self, shutdown: &CancellationToken) {
         self.flush_outputs();
         if let Some(stdout) = &self.stdout {
-            stdout.wait_for_reader(shutdown, || self.producer.send_now());
+            stdout.wait_for_reader(shutdown, || self.delivery.job.producer().send_now());
         }
     }
 
@@ -519,7 +284,7 @@ impl<'a> Sink<'a> {
     /// Returns whether to check for a signal before the next record. With `--rate` or after a
     /// commit, one buffer of input can take long to send.
     pub fn is_paced(&self) -> bool {
-        self.rate_limiter.is_some() || (self.options.txn.is_some() && !self.is_open)
+        self.rate_limiter.is_some() || (self.options.txn.is_some() && !self.delivery.job.is_open())
     }
 
     /// Waits until the next record may be sent. Returns whether a shutdown was requested.
@@ -537,7 +302,7 @@ impl<'a> Sink<'a> {
             .checked_duration_since(Instant::now())
             .filter(|remaining| *remaining >= Duration::from_millis(1))
         {
-            self.send_now();
+            self.delivery.send_now();
             let wait_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX).min(1000);
             if shutdown.wait_for(None, Some(wait_ms))? == Ready::Cancelled {
                 return Ok(true);
@@ -548,47 +313,9 @@ impl<'a> Sink<'a> {
 
     /// Waits for all delivery results.
     pub fn close(mut self) -> anyhow::Result<()> {
-        self.writers.report_added_partitions();
         self.flush_outputs();
-        if self.session.client.config().producer.acks == Acks::None {
-            self.session.block_on(self.producer.flush())?;
-            for broker in self.session.block_on(self.producer.disconnected_brokers()) {
-                let message =
-                    format!("broker {broker} closed the connection, so records may have been lost");
-                let failure = Failure::failed(Code::NotStored, message);
-                self.tracker.report_input_error(failure.hint("use --acks 1 or all to see errors"));
-            }
-        }
-        Ok(self.session.block_on(self.producer.close())?)
+        Ok(self.delivery.close()?)
     }
-}
-
-fn new_producer(
-    session: &Session,
-    options: &Options,
-    tracker: &DeliveryTracker,
-) -> anyhow::Result<Producer> {
-    let tracker = tracker.clone();
-    // The producer of `--follow` also writes the positions, to another topic.
-    let only_topic = if options.follows() { options.topic.clone() } else { None };
-    let on_delivery = move |delivery: &DeliveryReport| {
-        if only_topic.as_ref().is_none_or(|topic| *topic == delivery.tp().topic) {
-            tracker.on_delivery(delivery);
-        }
-    };
-    let Some(txn) = &options.txn else {
-        return Ok(session.block_on(async { Producer::new(&session.client, on_delivery) }));
-    };
-    match session.block_on(Producer::transactional(&session.client, &txn.id, on_delivery)) {
-        Err(error) if options.follows() => {
-            Err(anyhow::Error::from(error).context("cannot use transactions, which --follow needs"))
-        }
-        producer => Ok(producer?),
-    }
-}
-
-fn interrupted_in_flight() -> Failure {
-    Failure::interrupted("interrupted before the end, with records still in flight")
 }
 
 /// Applies the flags to a parsed record.
@@ -610,9 +337,16 @@ fn record_of<'r>(
     }
 }
 
+#[inline]
+fn origin_of<'r>(parsed: &InputRecord<'_>, input: &'r [u8], number: u64) -> Origin<'r> {
+    Origin { partition: parsed.partition.and_then(PartitionIndex::new), number, input }
+}
+
 /// Returns the record's own headers, followed by those of `-H` and the `extra` ones.
+#[inline]
 fn headers_of<'r>(
     options: &'r Options,
+    encoder: &RecordEncoder,
     parsed: &'r InputRecord<'_>,
     extra: &'r [Header<'r>],
 ) -> Cow<'r, [Header<'r>]> {
@@ -623,7 +357,8 @@ fn headers_of<'r>(
         parsed.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
     let common =
         options.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
-    Cow::Owned(own.chain(common).chain(extra.iter().copied()).collect())
+    let all = own.chain(common).chain(extra.iter().copied());
+    Cow::Owned(all.filter(|header| !encoder.replaces(header)).collect())
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use klog::internal::records::jsonl;
 use klog::internal::records::output::OutputFormat;
 use klog::internal::records::record::{BatchMetadata, InputRecord, LogOffsets, RecordView};
 use klog::internal::records::time::now_ms;
+use klog::internal::tools::Reporter as _;
 use klog::types::{PartitionIndex, TopicPartition, WallMs};
 use serde_json::Value;
 
@@ -57,6 +58,7 @@ struct State {
     follows: bool,
     /// The values of `stored` and `failed` after the latest commit.
     committed: (u64, u64),
+    transactions: u64,
 }
 
 /// The output that waits for the end of a transaction.
@@ -118,6 +120,7 @@ impl DeliveryTracker {
             transaction: options.txn.as_ref().map(|_| PendingTransaction::default()),
             follows: options.follows(),
             committed: (0, 0),
+            transactions: 0,
         };
         Ok(DeliveryTracker { state: Arc::new(Mutex::new(state)), sent: Arc::default(), out })
     }
@@ -239,10 +242,9 @@ impl DeliveryTracker {
         self.sent.store(self.sent.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }
 
-    /// Returns the number of records with a delivery result, or `None` if no record is pending.
-    pub fn settled_if_pending(&self) -> Option<u64> {
-        let settled = self.state().settled;
-        Some(settled).filter(|settled| *settled < self.sent.load(Ordering::Relaxed))
+    /// Returns whether a record has no delivery result yet.
+    pub fn has_pending(&self) -> bool {
+        self.state().settled < self.sent.load(Ordering::Relaxed)
     }
 
     /// Returns the failed record that prevents the transaction's commit, if any.
@@ -256,10 +258,10 @@ impl DeliveryTracker {
     }
 
     /// Returns how `--follow` can get past that record, if there is one.
-    pub fn recovery(&self) -> Option<Recovery> {
-        let state = self.state();
-        let pending = state.transaction.as_ref()?;
-        pending.failure.is_some().then(|| pending.recovery.clone())
+    pub fn take_recovery(&self) -> Option<Recovery> {
+        let mut state = self.state();
+        let pending = state.transaction.as_mut()?;
+        pending.failure.is_some().then(|| std::mem::take(&mut pending.recovery))
     }
 
     /// Saves the transaction's rejected records, before its commit moves past them.
@@ -287,6 +289,8 @@ impl DeliveryTracker {
         state.failed += pending.skipped_count;
         state.transaction = Some(PendingTransaction::default());
         state.committed = (state.stored, state.failed);
+        state.transactions += 1;
+        count_bad_records(self.out, pending.skipped_count);
         if state.follows {
             state.origins = Origins::default();
         }
@@ -323,6 +327,11 @@ impl DeliveryTracker {
                 format!("{}: {reason}", state.origins.describe(number)),
             ),
         );
+    }
+
+    /// Returns the number of committed transactions.
+    pub fn transactions(&self) -> u64 {
+        self.state().transactions
     }
 
     pub fn stored(&self) -> u64 {
@@ -468,6 +477,7 @@ impl State {
             return;
         }
         self.errors_count += 1;
+        count_bad_records(out, count);
         if out.json {
             if self.errors_count <= SHOWN_ERRORS_MAX {
                 self.errors.push(out.error_json(&failure));
@@ -488,6 +498,12 @@ impl State {
             }
             _ => {}
         }
+    }
+}
+
+fn count_bad_records(out: Output, count: u64) {
+    if let Some(status) = out.status() {
+        status.bad_records.add(count);
     }
 }
 

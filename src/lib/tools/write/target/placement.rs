@@ -230,7 +230,7 @@ impl KeyPlacement {
         };
         let message =
             format!("{mismatch}; the topic {compaction}, and a tombstone would not delete it");
-        Err(ToolError::new(ToolErrorKind::LossyTarget, message).hint(format!(
+        Err(ToolError::new(ToolErrorKind::WrongPartition, message).hint(format!(
             "the input seems to be from a topic with another partition count: use that count, \
              partition all records by key with {by_key}, or pass --keep-partitions"
         )))
@@ -269,7 +269,7 @@ fn check_against(
         format!("partition by key with 'produce --partitioner {}', ", partitioner.name())
     });
     let hint = format!("{by_key}use an empty topic, or write it anyway with --allow-loss");
-    Err(ToolError::new(ToolErrorKind::LossyTarget, message).hint(hint))
+    Err(ToolError::new(ToolErrorKind::WrongPartition, message).hint(hint))
 }
 
 #[inline]
@@ -296,6 +296,6 @@ fn contradiction(topic: &Topic<'_>, actual: &str) -> ToolError {
         topic.name,
         configured_partitioner(topic).name()
     );
-    ToolError::new(ToolErrorKind::LossyTarget, message)
+    ToolError::new(ToolErrorKind::WrongPartition, message)
         .hint("name no partitioner, or use this one anyway with --allow-loss")
 }

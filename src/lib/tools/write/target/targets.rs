@@ -31,7 +31,7 @@ pub struct Targets<'a> {
     /// The index of each topic in `targets`.
     indexes: BTreeMap<String, usize>,
     /// The topics that could not be opened, each with the time of the next attempt and the error.
-    missing: BTreeMap<String, (Instant, String)>,
+    missing: BTreeMap<String, (Instant, ToolError)>,
     /// The topics that this run created with the default partition count, each with its new count
     /// if it has grown.
     growable: BTreeMap<TopicName, Option<i32>>,
@@ -86,16 +86,15 @@ impl<'a> Targets<'a> {
         }
     }
 
-    /// Returns the index of a topic that a record names, and opens it if necessary. A cached failure
-    /// has no hint, so the hint is printed only once.
+    /// Returns the index of a topic that a record names, and opens it if necessary.
     pub fn find(&mut self, producer: &Producer, topic: &str) -> Result<usize, ToolError> {
         if let Some(index) = self.indexes.get(topic) {
             return Ok(*index);
         }
-        if let Some((_, reason)) =
+        if let Some((_, error)) =
             self.missing.get(topic).filter(|(until, _)| Instant::now() < *until)
         {
-            return Err(ToolError::new(ToolErrorKind::RecordRejected, reason));
+            return Err(repeat(error));
         }
 
         let name = TopicName::new(topic).map_err(ClientError::from)?;
@@ -109,7 +108,7 @@ impl<'a> Targets<'a> {
         };
         let added = self.add(producer, self.new_target(&name), found);
         if let Err(error) = &added {
-            self.missing.insert(topic.to_owned(), (Instant::now() + backoff, format!("{error:#}")));
+            self.missing.insert(topic.to_owned(), (Instant::now() + backoff, repeat(error)));
         }
         added
     }
@@ -201,7 +200,9 @@ impl<'a> Targets<'a> {
             Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
                 self.endpoint.wait(client.wait_for_topic(topic, 1))?;
             }
-            Err(missing @ ClientError::UnknownTopic { .. }) if self.create.is_none() => {
+            Err(missing @ ClientError::UnknownTopic { .. })
+                if self.create.is_none() && client.config().allow_auto_create =>
+            {
                 let message = format!("{missing}, and the cluster did not create it automatically");
                 return Err(ToolError { message, ..missing.into() }.hint(
                     "use --create or 'klog topic create'; both report the reason if creation fails",
@@ -292,4 +293,13 @@ impl<'a> Targets<'a> {
             ));
         }
     }
+}
+
+/// Copies the failure to open a topic.
+fn repeat(error: &ToolError) -> ToolError {
+    let kind = match error.client_error() {
+        Some(cause) => ToolErrorKind::Client(Box::new(cause.duplicate())),
+        None => ToolErrorKind::RecordRejected,
+    };
+    ToolError { kind, message: error.message.clone(), hint: error.hint.clone() }
 }

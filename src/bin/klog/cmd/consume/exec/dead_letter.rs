@@ -5,12 +5,13 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use klog::client::{Acks, ClientConfig, ClientError, ErrorCode, Header, NewRecord, Producer};
+use klog::internal::tools::write::target::Target;
 use klog::types::{TopicName, TopicPartition};
 
 use super::queue::QueuedRecord;
 use super::runner::Outcome;
 use crate::cmd::consume::subscription::Subscription;
-use crate::error::{Code, Failure};
+use crate::error::Failure;
 use crate::output::Output;
 use crate::session::Session;
 
@@ -42,32 +43,10 @@ impl DeadLetters {
         }
     }
 
-    /// Fails if the topic does not exist or is compacted, which must not go unnoticed until a
-    /// record fails.
+    /// Fails if the topic does not exist or is compacted.
     pub fn open(session: &Session, topic: &TopicName, group: &str) -> anyhow::Result<DeadLetters> {
+        Target::for_dead_letters(session.endpoint(), topic.clone(), &session.out)?;
         let producer = session.enter(|| Producer::new(&session.client, |_| {}));
-        match session.block_on(producer.topic(topic)) {
-            Ok(_) => {}
-            Err(ClientError::UnknownTopic { .. }) => {
-                let message = format!("the dead-letter topic '{topic}' does not exist");
-                let hint = format!("run: klog topic create {topic}");
-                return Err(Failure::failed(Code::UnknownTopic, message).hint(hint).into());
-            }
-            Err(error) => return Err(error.into()),
-        }
-
-        // The check is optional, because it needs a permission of its own.
-        let configs = session.topic_configs(topic.as_str()).unwrap_or_default();
-        let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
-        let policy = policy.and_then(|entry| entry.value.as_deref()).unwrap_or_default();
-        if policy.contains("compact") {
-            let message = format!(
-                "the dead-letter topic '{topic}' is compacted, so it would keep only the last \
-                 dead letter of each key"
-            );
-            let hint = "choose a topic with cleanup.policy=delete";
-            return Err(Failure::usage(message).hint(hint).into());
-        }
         Ok(DeadLetters {
             topic: topic.clone(),
             group: group.to_owned(),

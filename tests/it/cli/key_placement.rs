@@ -1,0 +1,143 @@
+//! In a compacted topic, a key goes to the partition that has its earlier records.
+
+use std::collections::BTreeSet;
+
+use crate::support::Node;
+use crate::support::cli::{lines, ok_words, run_words};
+use crate::support::console::Console;
+
+fn create(node: &Node, topics: &str, partitions: u32) {
+    ok_words(node, &format!("topic create {topics} -p {partitions} -c cleanup.policy=compact"), "");
+}
+
+/// Returns the input of `produce -K:` for the keys from 1 to `count`.
+fn keyed(count: u32, value: &str) -> String {
+    lines(1..=count).replace('\n', &format!(":{value}\n"))
+}
+
+/// Returns each key with each partition that has it.
+fn placed(node: &Node, topic: &str) -> BTreeSet<String> {
+    let records = ok_words(node, &format!(r"consume {topic} -e -f %k:%p\n"), "");
+    records.lines().map(str::to_owned).collect()
+}
+
+/// Writes 40 keys to the partitions that no hash function would choose.
+fn write_by_range(node: &Node, topic: &str) {
+    let records: String = (1..=40).map(|key| format!("{},{key},v\n", key / 14)).collect();
+    ok_words(node, &format!(r"produce {topic} --keep-partitions -f %p,%k,%s\n"), &records);
+}
+
+#[test]
+fn tombstones_reach_the_keys_of_every_partitioner() {
+    let node = Node::start();
+    for partitioner in ["murmur2", "consistent_random", "fnv1a"] {
+        for count in [3, 12, 500] {
+            let topic = format!("{partitioner}-{count}");
+            create(&node, &topic, 3);
+            let produce = format!("produce {topic} -K:");
+            ok_words(&node, &format!("{produce} --partitioner {partitioner}"), &keyed(count, "v"));
+            let before = placed(&node, &topic);
+            ok_words(&node, &format!("{produce} -Z"), &keyed(count, ""));
+            assert_eq!(placed(&node, &topic), before, "{topic}");
+        }
+    }
+
+    create(&node, "custom", 3);
+    write_by_range(&node, "custom");
+    let before = placed(&node, "custom");
+    ok_words(&node, "produce custom -K: -Z", &keyed(40, ""));
+    assert_eq!(placed(&node, "custom"), before);
+}
+
+#[test]
+fn hot_keys_and_stray_tombstones_do_not_hide_the_partitioner() {
+    let node = Node::start();
+    create(&node, "t expected", 2);
+    let kcat = "-K: --partitioner consistent_random";
+    ok_words(&node, &format!("produce t {kcat}"), &(keyed(30, "v") + &keyed(1, "v").repeat(200)));
+    ok_words(&node, "produce t -K: -Z --partitioner murmur2 --allow-loss", &keyed(30, ""));
+    ok_words(&node, "produce t -K:", &keyed(60, "new"));
+    ok_words(&node, &format!("produce expected {kcat}"), &keyed(60, "v"));
+    let new = ok_words(&node, r"consume t -e --grep v:new -f %k:%p\n", "");
+    assert_eq!(new.lines().map(str::to_owned).collect::<BTreeSet<_>>(), placed(&node, "expected"));
+}
+
+#[test]
+fn named_partitioner_must_agree_with_the_stored_keys() {
+    let node = Node::start();
+    create(&node, "t", 3);
+    ok_words(&node, "topic create plain -p 3", "");
+    for topic in ["t", "plain"] {
+        ok_words(&node, &format!("produce {topic} -K: --partitioner consistent"), &keyed(12, "v"));
+    }
+    let before = placed(&node, "t");
+    for flag in ["--partitioner murmur2", "-X partitioner=murmur2", "--partitioner random"] {
+        run_words(&node, &format!("produce t -K: {flag}"), &keyed(12, "w"))
+            .assert_failure(1, &["placed by consistent_random", "--allow-loss"]);
+    }
+    assert_eq!(ok_words(&node, "consume t -e", ""), "v\n".repeat(12));
+    ok_words(&node, "produce t -K: --partitioner consistent", &keyed(12, "w"));
+    assert_eq!(placed(&node, "t"), before);
+
+    ok_words(&node, "produce t -K: --partitioner murmur2 --allow-loss", &keyed(12, "x"));
+    ok_words(&node, "produce plain -K:", &keyed(12, "x"));
+    assert_eq!(placed(&node, "t"), placed(&node, "plain"));
+    assert_ne!(placed(&node, "t"), before);
+}
+
+#[test]
+fn dump_is_restored_only_into_as_many_partitions() {
+    let node = Node::start();
+    create(&node, "kcat custom", 3);
+    ok_words(&node, "produce kcat -K: --partitioner consistent_random", &keyed(40, "v"));
+    write_by_range(&node, "custom");
+    for source in ["kcat", "custom"] {
+        let restored = format!("{source}-restored");
+        create(&node, &restored, 3);
+        let dump = ok_words(&node, &format!("consume {source} -e -J"), "");
+        // The second restore finds the records of the first.
+        for _ in 0..2 {
+            let output = run_words(&node, &format!("produce {restored} -J -q"), &dump);
+            assert_eq!(output.assert_success().stderr, "");
+            assert_eq!(placed(&node, &restored), placed(&node, source));
+        }
+    }
+
+    let dump = ok_words(&node, "consume kcat -e -J", "");
+    create(&node, "wide", 6);
+    run_words(&node, "produce wide -J", &dump)
+        .assert_failure(1, &["another partition count", "--partitioner consistent_random"]);
+    assert!(placed(&node, "wide").is_empty());
+
+    create(&node, "java", 3);
+    ok_words(&node, "produce java -K:", &keyed(40, "v"));
+    let before = placed(&node, "java");
+    run_words(&node, "produce java -J", &dump).assert_failure(1, &["--partitioner murmur2"]);
+    assert_eq!(placed(&node, "java"), before);
+}
+
+#[test]
+fn dump_with_a_key_in_two_partitions_is_not_merged() {
+    let node = Node::start();
+    create(&node, "t", 3);
+    let dump = "{\"partition\":1,\"key\":\"a\",\"value\":\"new\"}\n\
+                {\"partition\":0,\"key\":\"a\",\"value\":\"old\"}\n";
+    run_words(&node, "produce t -J --partitioner murmur2", dump)
+        .assert_failure(1, &["a key in partitions 1 and 0", "--allow-loss"]);
+    assert_eq!(ok_words(&node, "consume t -e", ""), "new\n");
+}
+
+#[test]
+fn console_sends_a_tombstone_to_the_partition_of_its_key() {
+    let node = Node::start();
+    create(&node, "t", 3);
+    ok_words(&node, "produce t -K: --partitioner consistent_random", &keyed(12, "v"));
+    let before = placed(&node, "t");
+    let console = Console::start(&node);
+    for key in 1..=12 {
+        let form = format!("topic=t&key={key}&key_encoding=text&value_encoding=null");
+        let (status, body) = console.send("POST", "/produce", &form);
+        assert_eq!(status, 200, "{body}");
+    }
+    assert_eq!(placed(&node, "t"), before);
+}
