@@ -19,13 +19,13 @@ pub mod follow {
 }
 
 pub mod log_end {
-    pub use crate::tools::log_end::wait_until_readable;
+    pub use crate::tools::log_end::{Hidden, Wait, require_readable, wait_until_readable};
 }
 
 pub mod offsets {
     pub use crate::tools::offsets::{
         BEST_EFFORT_TIMEOUT, NO_LEADER_TIMEOUT, Watermarks, list_partitions, resolve,
-        resolve_within, truncated_ends, warn_discontinuity, warn_skipped,
+        resolve_within,
     };
 }
 

@@ -19,7 +19,8 @@ pub struct Endpoint<'a> {
 }
 
 impl Endpoint<'_> {
-    pub(super) fn wait<F: Future>(&self, future: F) -> F::Output {
+    /// Blocks on a future.
+    pub fn wait<F: Future>(&self, future: F) -> F::Output {
         let mut output = None;
         self.run(pin!(async { output = Some(future.await) }));
         output.expect("the future has completed")

@@ -59,7 +59,7 @@ pub async fn wait_until_readable(
     let isolation = client.config().consumer.isolation;
     let mut awaited: BTreeMap<TopicPartition, Option<Offset>> =
         tps.iter().map(|tp| (tp.clone(), None)).collect_map();
-    let mut has_reported = false;
+    let mut wait = Wait::new(timeout);
     loop {
         let tps: Vec<TopicPartition> = awaited.keys().cloned().collect();
         let (watermarks, log_ends) = fetch_current(client, &tps).await?;
@@ -82,24 +82,67 @@ pub async fn wait_until_readable(
         }
 
         let Some(first) = hidden.first() else { return Ok(BTreeMap::new()) };
-        if started.elapsed() >= timeout {
+        if wait.check(first, started.elapsed(), reporter).is_err() {
             let errors = hidden.iter().rev().map(|it| (it.tp.topic.clone(), it.error(timeout)));
             return Ok(errors.collect_map());
-        }
-        if !has_reported && started.elapsed() >= REPORT_AFTER {
-            has_reported = true;
-            reporter.info(&format!("{first}; waiting up to {} s", timeout.as_secs_f64()));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
+/// Like [`wait_until_readable`], but fails for any topic.
+pub async fn require_readable(
+    client: &Client,
+    tps: &[TopicPartition],
+    to: Option<OffsetExpr>,
+    timeout: Duration,
+    reporter: &dyn Reporter,
+) -> Result<(), ToolError> {
+    let errors = wait_until_readable(client, tps, to, timeout, reporter).await?;
+    errors.into_values().next().map_or(Ok(()), Err)
+}
+
+/// A wait for hidden records.
+#[derive(Debug, Default)]
+pub struct Wait {
+    timeout: Duration,
+    has_reported: bool,
+}
+
+impl Wait {
+    /// Starts a wait.
+    pub fn new(timeout: Duration) -> Wait {
+        Wait { timeout, has_reported: false }
+    }
+
+    /// Explains the wait once it has become long, and fails at the timeout.
+    pub fn check(
+        &mut self,
+        hidden: &Hidden,
+        waited: Duration,
+        reporter: &dyn Reporter,
+    ) -> Result<(), ToolError> {
+        if waited >= self.timeout {
+            return Err(hidden.error(self.timeout));
+        }
+        if !self.has_reported && waited >= REPORT_AFTER {
+            self.has_reported = true;
+            reporter.info(&format!("{hidden}; waiting up to {} s", self.timeout.as_secs_f64()));
+        }
+        Ok(())
+    }
+}
+
 /// A partition with records that cannot be read yet.
-struct Hidden {
-    tp: TopicPartition,
-    end: Offset,
-    wanted: Offset,
-    is_behind_transaction: bool,
+pub struct Hidden {
+    /// The partition.
+    pub tp: TopicPartition,
+    /// The end of its readable records.
+    pub end: Offset,
+    /// The end of the records that are waited for.
+    pub wanted: Offset,
+    /// Whether an open transaction hides them. Otherwise they are not replicated yet.
+    pub is_behind_transaction: bool,
 }
 
 impl Hidden {

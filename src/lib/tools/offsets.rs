@@ -189,14 +189,6 @@ pub async fn truncated_ends<'a>(
     truncated
 }
 
-/// Warns if a fetch skipped deleted records or rewound after a truncation.
-pub fn warn_discontinuity(reporter: &dyn Reporter, fetched: &Fetched, end: Option<Offset>) {
-    if let Some(skipped) = fetched.skipped() {
-        warn_skipped(reporter, fetched.tp(), skipped, end);
-    }
-    warn_rewound(reporter, fetched);
-}
-
 /// Warns if a fetch rewound after a truncation.
 pub fn warn_rewound(reporter: &dyn Reporter, fetched: &Fetched) {
     let tp = fetched.tp();
@@ -208,19 +200,14 @@ pub fn warn_rewound(reporter: &dyn Reporter, fetched: &Fetched) {
     }
 }
 
-/// Warns about offsets before `end` that were deleted before they were read.
-pub fn warn_skipped(
-    reporter: &dyn Reporter,
-    tp: &TopicPartition,
-    skipped: Range<Offset>,
-    end: Option<Offset>,
-) {
-    let first = skipped.start;
-    let behind = end.map_or(skipped.end, |end| end.min(skipped.end));
-    if first < behind {
-        reporter.warn(&format!(
-            "{tp}: offset {first} was deleted before it was read; skipping to offset {behind}"
-        ));
+/// Returns the start for `expr`, which has `resolved` within the log. A named offset before the log
+/// stays, so that its reader reports the records that are gone.
+pub fn named_start(expr: OffsetExpr, resolved: Offset) -> Offset {
+    match expr {
+        OffsetExpr::At(_) => {
+            resolve_within(expr, resolved, resolved).map_or(resolved, |named| named.min(resolved))
+        }
+        _ => resolved,
     }
 }
 

@@ -3,10 +3,12 @@
 //! The errors of one outage differ from retry to retry, and several tasks may notice it. So only a
 //! more serious error gets another notice.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::client::{ClientError, ConnectFailure};
+use crate::client::{Client, ClientError, ConnectFailure};
+use crate::types::{Offset, TopicPartition};
 
 /// The counters and outages of a tool. Update the counters once per batch, not once per record.
 #[derive(Debug, Default)]
@@ -27,8 +29,17 @@ pub struct Status {
     pub lag_ms: Metric,
     /// The time of the last commit in milliseconds since 1970, or 0 before the first.
     pub committed_at_ms: Metric,
+    reading: Mutex<Reading>,
     /// The most serious error of the current outage of each [`Side`], with its notice.
     outages: Mutex<[Option<(Severity, String)>; 2]>,
+}
+
+/// How far a tool has come in the topics that it reads.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reading {
+    pub client: Option<Client>,
+    /// The first offset of each partition that is not processed yet.
+    pub positions: BTreeMap<TopicPartition, Offset>,
 }
 
 /// A counter or a gauge.
@@ -87,6 +98,10 @@ impl Status {
             Side::Source => format!("{event}: reading again"),
             Side::Target => format!("{event}: writing again"),
         })
+    }
+
+    pub(super) fn reading(&self) -> MutexGuard<'_, Reading> {
+        self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn outages(&self) -> MutexGuard<'_, [Option<(Severity, String)>; 2]> {

@@ -749,7 +749,7 @@ fn bounded_read_waits_for_the_transactions_that_were_open_at_its_start() {
         }
         let mut notice = String::new();
         BufReader::new(consumer.child.stderr.as_mut().unwrap()).read_line(&mut notice).unwrap();
-        assert_eq!(notice, "klog: waiting for an open transaction in t-0\n");
+        assert!(notice.contains("because of an open transaction; waiting up to 30 s"), "{notice}");
     }
 
     let output = klog(&node, &["consume", "t", "-e", "--timeout", "2s"], b"");

@@ -70,7 +70,8 @@ fn group_moves_back_if_its_reader_fails() {
         "sed 's/.*/&&&&&&&&&&&&&&&&&&&&&&&&&&&&&&&&/' | head -1",
         "sort > /dev/full",
         "cat | sort > /dev/full",
-        "klog produce tiny",
+        // One record, because the broker would reject thousands with a request each.
+        "tail -1 | klog produce tiny",
         "{ cat; kill -9 $BASHPID; }",
     ];
     for flag in GROUP_FLAGS {

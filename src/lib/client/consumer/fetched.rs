@@ -170,6 +170,16 @@ impl Fetched {
         self.records.len()
     }
 
+    /// Returns the number of records in the batches that have one to deliver.
+    #[cfg(feature = "console")]
+    pub(crate) fn records_count(&self) -> u64 {
+        let count = |stored: StoredBatch<'_>| {
+            let Range { start, end } = stored.offsets();
+            i64::from(stored.batch.header().records_count).min((end - start).get()).unsigned_abs()
+        };
+        self.stored_batches().flatten().map(count).sum()
+    }
+
     /// Returns a copy that does not keep the rest of the response in memory.
     #[doc(hidden)]
     pub fn detached(&self) -> Fetched {

@@ -133,6 +133,9 @@ impl Fetcher {
             }
             self.resolve_positions(now);
             let wake_at = self.send_fetches(now).min(refreshed + age_max);
+            let in_flight =
+                self.brokers.iter().map(|(id, node)| Some((node.in_flight_since?, *id)));
+            shared.state().oldest_fetch = in_flight.flatten().min();
             self.refresh();
             host::select! {
                 () = shared.wake_fetcher.notified() => (),

@@ -222,6 +222,25 @@ impl Consumer {
         self.shared.state().unreachable.clone().map(|tried| ClientError::NoBroker { tried })
     }
 
+    /// Returns an error if a fetch has had no response for `margin` beyond `fetch.max.wait.ms`.
+    #[cfg(feature = "console")]
+    pub(crate) fn unanswered_fetch(&self, margin: Duration) -> Option<ClientError> {
+        let (sent_at, broker) = self.shared.state().oldest_fetch?;
+        let after = self.shared.config.fetch_wait_max + margin;
+        let what = format!("Fetch from broker {broker}");
+        (sent_at.elapsed() >= after).then_some(ClientError::Timeout {
+            what,
+            after,
+            setting: "no response",
+        })
+    }
+
+    /// Returns which records the consumer sees.
+    #[cfg(feature = "console")]
+    pub(crate) fn isolation(&self) -> Isolation {
+        self.shared.config.isolation
+    }
+
     /// Returns how long requests to the group coordinator have been failing, and the last error;
     /// `None` if they are not. The consumer retries indefinitely.
     pub fn coordinator_error(&self) -> Option<(Duration, ClientError)> {

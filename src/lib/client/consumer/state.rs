@@ -16,7 +16,7 @@ use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, FailedAttempt, lock};
 use crate::host::Instant;
 use crate::types::{
-    CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits,
+    BrokerId, CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits,
 };
 
 #[derive(Debug)]
@@ -59,6 +59,8 @@ pub(super) struct State {
     pub(super) has_resume_response: bool,
     /// How long a partition may be unreadable before it fails.
     pub(super) retry_timeout: Option<Duration>,
+    /// When the oldest fetch in flight was sent, and to whom.
+    pub(super) oldest_fetch: Option<(Instant, BrokerId)>,
     /// The failed attempts of the last metadata refresh, if it reached no broker.
     pub(super) unreachable: Option<Vec<FailedAttempt>>,
     /// Since when requests to the coordinator have been failing, and the last error.
@@ -166,6 +168,7 @@ impl Shared {
             has_resumed: false,
             has_resume_response: false,
             retry_timeout: None,
+            oldest_fetch: None,
             unreachable: None,
             coordinator_failure: None,
             membership: Membership::default(),

@@ -16,11 +16,12 @@ use super::Console;
 use super::error::{PageError, Result};
 use crate::client::Consumer;
 use crate::records::offset_expr::OffsetExpr;
+use crate::tools::Silent;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::OwnedRecord;
 use crate::tools::read::pipeline::{Need, OnError};
-use crate::tools::read::range_reader::{RangeReader, Ranges};
 use crate::tools::read::scan::{ScanLimit, ScanParams, Scanner, for_each_view, next_records};
+use crate::tools::read::source::{Ranges, Source};
 use crate::types::{Offset, TopicName, TopicPartition};
 use query::RecordQuery;
 
@@ -133,16 +134,14 @@ pub async fn read_one(
         ))
     };
     let end = offset.get().checked_add(1).and_then(Offset::new).ok_or_else(missing)?;
-    let mut consumer = Consumer::new(&console.dedicated_client().await?);
-    let mut reader =
-        RangeReader::start(&mut consumer, Ranges::from([(tp.clone(), offset..end)])).await?;
-    let log_ends = consumer.end_offsets(std::slice::from_ref(tp)).await?;
+    let mut source = Source::new(Consumer::new(&console.dedicated_client().await?), &Silent);
+    source.read(Ranges::from([(tp.clone(), offset..end)])).await?;
+    let log_ends = source.consumer.end_offsets(std::slice::from_ref(tp)).await?;
     if log_ends.get(tp).is_none_or(|log_end| *log_end < end) {
         return Err(missing());
     }
     let mut found = None;
-    while !reader.is_done() {
-        let Some((fetched, _)) = next_records(&mut reader, &mut consumer).await? else { continue };
+    while let Some((fetched, end)) = next_records(&mut source).await? {
         for_each_view(&fetched, end, &mut |view| {
             found = (view.offset == offset.get()).then(|| OwnedRecord::of(view));
             Ok(())
@@ -171,11 +170,10 @@ pub async fn read_recent(console: &Console, topic: &TopicName) -> Result<Option<
     let Some((tp, (start, end))) = largest else { return Ok(None) };
     let start =
         offsets::resolve_within(OffsetExpr::BeforeEnd(RECENT_OFFSETS), start, end).unwrap_or(start);
-    let mut consumer = Consumer::new(&client);
+    let mut source = Source::new(Consumer::new(&client), &Silent);
+    source.read(Ranges::from([(tp, start..end)])).await?;
     let mut found = None;
-    let mut reader = RangeReader::start(&mut consumer, Ranges::from([(tp, start..end)])).await?;
-    while !reader.is_done() {
-        let Some((fetched, _)) = next_records(&mut reader, &mut consumer).await? else { continue };
+    while let Some((fetched, end)) = next_records(&mut source).await? {
         for_each_view(&fetched, end, &mut |view| {
             if view.value.is_some() {
                 found = Some(OwnedRecord::of(view));

@@ -15,7 +15,7 @@ pub mod pipeline {
 }
 
 pub mod blocking {
-    pub use crate::tools::read::blocking::{FetchReader, read_records};
+    pub use crate::tools::read::blocking::read_records;
 }
 
 pub mod count {
@@ -35,7 +35,14 @@ pub mod snapshot {
 }
 
 pub mod range_reader {
-    pub use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+    pub use crate::tools::read::range_reader::Ranges;
+}
+
+pub mod source {
+    pub use crate::tools::read::source::{
+        POLL_TIMEOUT, Plan, PlanParams, Ranges, Resumed, Source, SourceEvent, Subscription,
+        read_up_to,
+    };
 }
 
 pub mod scan {
@@ -43,5 +50,5 @@ pub mod scan {
 }
 
 pub mod time_range {
-    pub use crate::tools::read::time_range::{TimeFilter, find_ends};
+    pub use crate::tools::read::time_range::TimeFilter;
 }

@@ -12,7 +12,7 @@ use super::lag::{LagSnapshot, TotalLag};
 use crate::client::{Client, ClientError, CommittedOffset, Consumer, Isolation};
 use crate::records::time::now_ms;
 use crate::tools::Silent;
-use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::tools::read::source::{Ranges, Source, SourceEvent};
 use crate::types::{Offset, TopicPartition};
 
 /// The age is optional, so it must not delay a command or a page for long.
@@ -122,14 +122,14 @@ impl LagAges {
     }
 
     async fn read(&mut self, client: &Client, rounds: Vec<Ranges>) -> Result<(), ClientError> {
-        let mut consumer = Consumer::with_isolation(client, Isolation::ReadCommitted);
-        consumer.enable_merge_mode(FETCH_BYTES);
+        let consumer = Consumer::with_isolation(client, Isolation::ReadCommitted);
+        let mut source = Source::new(consumer, &Silent);
+        source.consumer.enable_merge_mode(FETCH_BYTES);
         for ranges in rounds {
-            let mut reader = RangeReader::start(&mut consumer, ranges.clone()).await?;
-            while !reader.is_done() {
-                let event = reader.next(&mut consumer, &Silent).await?;
-                let Some((tp, found)) = event.and_then(first_unread) else { continue };
-                reader.finish(&mut consumer, &tp);
+            source.read(ranges.clone()).await?;
+            while let Some(event) = source.next_event().await? {
+                let Some((tp, found)) = first_unread(event, &source) else { continue };
+                source.finish(&tp);
                 if let Some(range) = ranges.get(&tp) {
                     self.found.entry((tp, range.start)).or_insert(found);
                 }
@@ -140,19 +140,22 @@ impl LagAges {
 }
 
 /// Returns the result for a partition, if the event decides it.
-fn first_unread(event: RangeEvent) -> Option<(TopicPartition, FirstUnread)> {
+fn first_unread(event: SourceEvent, source: &Source<'_>) -> Option<(TopicPartition, FirstUnread)> {
     let (fetched, end) = match event {
-        RangeEvent::Records { fetched, end } => (fetched, end),
-        RangeEvent::Truncated { tp, .. } | RangeEvent::Failed { tp, .. } => {
+        SourceEvent::Records { fetched, end } => (fetched, end),
+        SourceEvent::Truncated { tp, .. } | SourceEvent::Failed { tp, .. } => {
             return Some((tp, FirstUnread::Unknown));
         }
+        _ => return None,
     };
     let first = fetched.for_each(|record| ControlFlow::Break((record.offset, record.timestamp)));
     let found = match first {
         Ok(ControlFlow::Break((offset, _))) if offset >= end => FirstUnread::Nothing,
         Ok(ControlFlow::Break((_, Some(time)))) => FirstUnread::WrittenAt(time.0),
         Ok(ControlFlow::Break((_, None))) | Err(_) => FirstUnread::Unknown,
-        Ok(ControlFlow::Continue(())) if fetched.next_offset() >= end => FirstUnread::Nothing,
+        Ok(ControlFlow::Continue(())) if !source.open().contains(fetched.tp()) => {
+            FirstUnread::Nothing
+        }
         Ok(ControlFlow::Continue(())) => return None,
     };
     Some((fetched.tp().clone(), found))

@@ -12,7 +12,7 @@ use super::wait::last_record;
 use crate::client::{Client, Consumer, Isolation};
 use crate::records::text::count_of;
 use crate::tools::Reporter;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::{Ranges, Source};
 use crate::types::{Offset, TopicPartition};
 
 /// A larger lag is not read, because it almost certainly contains records.
@@ -40,8 +40,9 @@ pub async fn explain(
         return;
     }
 
-    let mut consumer = Consumer::with_isolation(client, Isolation::ReadCommitted);
-    let search = Box::pin(last_record::find(&mut consumer, &ranges, reporter));
+    let mut source =
+        Source::new(Consumer::with_isolation(client, Isolation::ReadCommitted), reporter);
+    let search = Box::pin(last_record::find(&mut source, &ranges));
     let Ok(Ok(last_records)) = tokio::time::timeout(READ_TIMEOUT, search).await else { return };
 
     let has_no_record = |row: &PartitionLag<'_>| {

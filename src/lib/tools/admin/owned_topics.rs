@@ -15,7 +15,7 @@ use crate::client::{
 };
 use crate::tools::Reporter;
 use crate::tools::offsets::{Watermarks, is_unknown_topic};
-use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::tools::read::source::{Ranges, Source, SourceEvent};
 use crate::types::{CollectMap as _, TopicId, TopicName};
 
 /// Only one record of each partition is needed.
@@ -159,14 +159,15 @@ async fn by_records(
         return Ok(owned);
     }
 
-    let mut consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
-    consumer.enable_merge_mode(FETCH_BYTES);
-    let mut reader = RangeReader::start(&mut consumer, ranges).await?;
-    while !reader.is_done() {
-        let fetched = match reader.next(&mut consumer, reporter).await? {
-            Some(RangeEvent::Records { fetched, .. }) => fetched,
-            Some(RangeEvent::Failed { error, .. }) if !is_hidden(&error) => return Err(error),
-            Some(RangeEvent::Failed { .. } | RangeEvent::Truncated { .. }) | None => continue,
+    let consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
+    let mut source = Source::new(consumer, reporter);
+    source.consumer.enable_merge_mode(FETCH_BYTES);
+    source.read(ranges).await?;
+    while let Some(event) = source.next_event().await? {
+        let fetched = match event {
+            SourceEvent::Records { fetched, .. } => fetched,
+            SourceEvent::Failed { error, .. } if !is_hidden(&error) => return Err(error),
+            _ => continue,
         };
         let first = fetched.for_each(|record| match record.key {
             // A registry's first record has no value, but other tombstones show nothing.
@@ -175,7 +176,7 @@ async fn by_records(
             Some(_) | None => ControlFlow::Break(false),
         })?;
         if let ControlFlow::Break(is_owned) = first {
-            reader.finish(&mut consumer, fetched.tp());
+            source.finish(fetched.tp());
             if is_owned {
                 owned.insert(fetched.tp().topic.clone());
             }

@@ -8,9 +8,13 @@ pub mod count;
 pub mod diff;
 mod owned_record;
 pub mod pipeline;
-pub mod range_reader;
+/// Temporary.
+pub mod range_reader {
+    pub use super::source::Ranges;
+}
 pub mod scan;
 pub mod snapshot;
+pub mod source;
 pub mod time_range;
 
 pub use owned_record::OwnedRecord;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::range_reader::Ranges;
+use super::source::Ranges;
 use super::time_range;
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
+use crate::tools::offsets::named_start;
 use crate::tools::{Endpoint, Reporter, ToolError, log_end};
 use crate::types::TopicPartition;
 
@@ -20,15 +21,16 @@ pub fn ranges(
     reporter: &dyn Reporter,
 ) -> Result<Ranges, ToolError> {
     let client = endpoint.client;
-    let waiting = log_end::wait_until_readable(client, tps, range.to, timeout, reporter);
-    if let Some(error) = endpoint.wait(waiting)?.into_values().next() {
-        return Err(error);
-    }
+    endpoint.wait(log_end::require_readable(client, tps, range.to, timeout, reporter))?;
     // The search for the end of a time range would read the same records once more.
     range.to.take_if(|to| matches!(to, OffsetExpr::Time(_)));
     let isolation = client.config().consumer.isolation;
     let watermarks = endpoint.watermarks_at(tps, isolation)?.require_all()?;
-    Ok(endpoint.wait(time_range::resolve(client, range, &watermarks, reporter))?)
+    let mut ranges = endpoint.wait(time_range::resolve(client, range, &watermarks, reporter))?;
+    for offsets in ranges.values_mut() {
+        offsets.start = named_start(range.from.unwrap_or(OffsetExpr::Start), offsets.start);
+    }
+    Ok(ranges)
 }
 
 /// Returns the number of offsets in the ranges.

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
-use super::range_reader::{RangeEvent, RangeReader, Ranges};
+use super::source::{Ranges, Source, SourceEvent};
 use crate::client::consumer::StoredBatch;
 use crate::client::{Client, ClientError, Consumer, Fetched};
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
@@ -106,25 +106,25 @@ pub async fn find_ends(
         .collect_map();
     let ranges =
         searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect_map();
-    let mut consumer = Consumer::new(client);
-    let mut reader = RangeReader::start(&mut consumer, ranges).await?;
-    while !reader.is_done() {
-        match reader.next(&mut consumer, reporter).await? {
-            Some(RangeEvent::Records { fetched, .. }) => {
+    let mut source = Source::new(Consumer::new(client), reporter);
+    source.read(ranges).await?;
+    while let Some(event) = source.next_event().await? {
+        match event {
+            SourceEvent::Records { fetched, .. } => {
                 let Some(search) = searches.get_mut(fetched.tp()) else { continue };
                 search.examine(&fetched, end_ms)?;
             }
-            Some(RangeEvent::Truncated { tp, end }) => {
+            SourceEvent::Truncated { tp, end } => {
                 if let Some(search) = searches.get_mut(&tp) {
                     search.offsets.end = end;
                 }
             }
-            Some(RangeEvent::Failed { error, was_finished, .. })
+            SourceEvent::Failed { error, was_finished, .. }
                 if !was_finished || matches!(error, ClientError::TopicRecreated { .. }) =>
             {
                 return Err(error);
             }
-            Some(RangeEvent::Failed { .. }) | None => {}
+            _ => {}
         }
     }
     Ok(searches.into_iter().map(|(tp, search)| (tp, search.result())).collect_map())

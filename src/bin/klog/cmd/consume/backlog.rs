@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klog::client::{ErrorCode, GroupKind, Topics};
 use klog::internal::tools::admin::groups::GroupState;
-use klog::internal::tools::offsets::{self, Watermarks};
+use klog::internal::tools::offsets::Watermarks;
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use crate::error::{Code, Failure};
@@ -48,27 +48,24 @@ impl Backlog {
         Ok(topics)
     }
 
-    /// Returns the start of each partition: the committed offset, or else the log start offset.
-    pub fn starts(
-        &self,
-        session: &Session,
-        watermarks: &Watermarks,
-    ) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+    /// Returns the committed offsets. The other partitions start at the log start offset.
+    pub fn starts(&self) -> BTreeMap<TopicPartition, Offset> {
+        self.0.committed.iter().map(|(tp, committed)| (tp.clone(), committed.offset)).collect()
+    }
+
+    /// Fails if an offset is past the end of its log, and mentions partitions without one.
+    pub fn check(&self, session: &Session, watermarks: &Watermarks) -> anyhow::Result<()> {
         let group = &self.0.info.group;
-        let out = session.out;
-        let mut starts = BTreeMap::new();
+        let starts = self.starts();
         let mut uncommitted = 0;
         let mut ahead = Vec::new();
         for tp in watermarks.partitions() {
             let (log_start, end) = watermarks.of(tp).unwrap_or_default();
-            let committed = self.0.committed.get(tp).map(|committed| committed.offset);
-            let start = committed.unwrap_or(log_start);
-            uncommitted += u64::from(committed.is_none() && log_start < end);
-            offsets::warn_skipped(&out, tp, start..log_start, None);
-            if start > end {
-                ahead.push(tp.clone());
+            match starts.get(tp) {
+                Some(start) if *start > end => ahead.push(tp.clone()),
+                Some(_) => {}
+                None => uncommitted += u64::from(log_start < end),
             }
-            starts.insert(tp.clone(), start.max(log_start));
         }
 
         // A group that uses `read_uncommitted` may be past the last stable offset, but not past the
@@ -86,11 +83,11 @@ impl Backlog {
         }
 
         if uncommitted > 0 {
-            out.info(format!(
+            session.out.info(format!(
                 "group '{group}' has no committed offset in {}; reading from the start there",
                 count_of(uncommitted, "partition")
             ));
         }
-        Ok(starts)
+        Ok(())
     }
 }

@@ -15,14 +15,12 @@ use std::ops::ControlFlow;
 
 use klog::client::{ClientError, Consumer, ConsumerRecord, Fetched, Position};
 use klog::internal::records::offset_expr::OffsetExpr;
-use klog::internal::tools::offsets;
-use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use klog::internal::tools::ToolErrorKind;
+use klog::internal::tools::read::source::{Plan, Ranges, Source};
 use klog::types::{Offset, TopicPartition};
 
 use super::key_offsets::KeyOffsets;
 use super::options::Options;
-use super::plan::Plan;
-use super::range_scan::next_event;
 use super::sink::Sink;
 use super::stdout::FlushUntil;
 use crate::error::{Code, Failure};
@@ -170,10 +168,9 @@ fn check_shared_keys(partitions: &[Partition]) -> Result<(), Failure> {
 }
 
 /// Prints the last record of each key in the ranges of `plan`.
-pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> anyhow::Result<()> {
+pub async fn run(sink: &mut Sink<'_>, source: &mut Source<'_>, plan: &Plan) -> anyhow::Result<()> {
     let range = sink.options.range;
-    let wants_all =
-        matches!(range.from, None | Some(OffsetExpr::Start)) && sink.options.backlog.is_none();
+    let wants_all = wants_all(sink.options);
     let partition = |(tp, start): (TopicPartition, Position)| Partition {
         position: start.offset().unwrap_or_default(),
         end: plan.end(&tp).unwrap_or_default(),
@@ -192,15 +189,15 @@ pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> a
     };
 
     let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
-    let _ = run_pass(sink, consumer, Pass::Select, &mut partitions, plan).await?;
+    let _ = run_pass(sink, source, Pass::Select, &mut partitions, plan).await?;
     check_shared_keys(&partitions)?;
 
     for partition in &mut partitions {
         partition.start_printing();
     }
-    let printed = run_pass(sink, consumer, Pass::Print, &mut partitions, plan).await?;
+    let printed = run_pass(sink, source, Pass::Print, &mut partitions, plan).await?;
     let is_complete = printed.is_continue();
-    sink.flush(consumer, FlushUntil::Written)?;
+    sink.flush(&source.consumer, FlushUntil::Written)?;
     for partition in
         partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction)
     {
@@ -211,7 +208,7 @@ pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> a
                 "{}: compaction or retention removed {count} of the result during the run",
                 partition.tp
             );
-            sink.report_incomplete(consumer, &Failure::failed(Code::SourceCut, message));
+            sink.report_incomplete(&source.consumer, &Failure::failed(Code::SourceCut, message));
         }
     }
 
@@ -224,7 +221,10 @@ pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> a
             names.join(", ")
         );
         let hint = "omit the end in -o to get the current values";
-        sink.report_incomplete(consumer, &Failure::failed(Code::SourceCut, message).hint(hint));
+        sink.report_incomplete(
+            &source.consumer,
+            &Failure::failed(Code::SourceCut, message).hint(hint),
+        );
     }
 
     let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
@@ -234,18 +234,18 @@ pub async fn run(sink: &mut Sink<'_>, consumer: &mut Consumer, plan: &Plan) -> a
     Ok(())
 }
 
+fn wants_all(options: &Options) -> bool {
+    matches!(options.range.from, None | Some(OffsetExpr::Start)) && options.backlog.is_none()
+}
+
 /// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.
 async fn run_pass(
     sink: &mut Sink<'_>,
-    consumer: &mut Consumer,
+    source: &mut Source<'_>,
     pass: Pass,
     partitions: &mut [Partition],
     plan: &Plan,
 ) -> anyhow::Result<ControlFlow<()>> {
-    let truncated = |tp: &TopicPartition| {
-        Failure::failed(Code::SourceCut, format!("{tp} was truncated while it was read"))
-            .hint("run the command again")
-    };
     // Each round reads up to the ends that the previous round left.
     loop {
         let open = partitions.iter().filter(|partition| partition.position < partition.end);
@@ -255,34 +255,40 @@ async fn run_pass(
         if ranges.is_empty() {
             return Ok(ControlFlow::Continue(()));
         }
-        if let Some(tp) =
-            ranges.keys().find(|tp| plan.is_recreated(&consumer.client().cluster(), &tp.topic))
-        {
+        let cluster = source.consumer.client().cluster();
+        let is_recreated = |tp: &&TopicPartition| {
+            cluster.is_recreated(&tp.topic, plan.metadata.topic_id(&tp.topic))
+        };
+        if let Some(tp) = ranges.keys().find(is_recreated) {
             return Err(ClientError::TopicRecreated { tp: tp.clone() }.into());
         }
 
-        let mut reader = RangeReader::start(consumer, ranges.clone()).await?;
-        let timed_out = "timed out before the end";
-        while let Some(event) = next_event(&mut reader, consumer, sink, timed_out).await? {
-            let fetched = match event {
-                RangeEvent::Records { fetched, .. } if fetched.rewound().is_some() => {
-                    return Err(truncated(fetched.tp()).into());
+        source.read(ranges.clone()).await?;
+        loop {
+            let fetched = match sink.wait(source.next_records(), "timed out before the end").await?
+            {
+                Ok(Some((fetched, _))) => fetched,
+                Ok(None) => break,
+                Err(gap) if matches!(gap.kind, ToolErrorKind::SourceGap) => {
+                    // The current values of a whole log do not include those that it has lost.
+                    if wants_all(sink.options) {
+                        sink.out.warn(gap.message);
+                    } else {
+                        sink.report_incomplete(&source.consumer, &gap.into());
+                    }
+                    continue;
                 }
-                RangeEvent::Records { fetched, .. } => fetched,
-                RangeEvent::Truncated { tp, .. } => return Err(truncated(&tp).into()),
-                RangeEvent::Failed { error, .. } => return Err(error.into()),
+                Err(error) => return Err(error.into()),
             };
-
             let Ok(index) = partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp()))
             else {
                 continue;
             };
             let partition = &mut partitions[index];
-            offsets::warn_discontinuity(&sink.out, &fetched, Some(partition.end));
             match pass {
                 Pass::Select => partition.select(&fetched, sink.options)?,
                 Pass::Print => {
-                    let flow = print_selected(sink, consumer, partition, &fetched)?;
+                    let flow = print_selected(sink, &source.consumer, partition, &fetched)?;
                     if flow.is_break() {
                         return Ok(flow);
                     }

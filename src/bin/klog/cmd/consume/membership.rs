@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use klog::client::{ClientError, Consumer};
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::tools::CancellationToken;
+use klog::internal::tools::read::source::POLL_TIMEOUT;
 use klog::types::{Offset, TopicPartition};
 
 use super::committer::Committer;
@@ -15,7 +16,6 @@ use super::options::Options;
 use super::processed::{Processed, RunEnd, wait_for_reader};
 use super::replay::{list_offsets, not_moved_back};
 use super::stdout::TrackedStdout;
-use super::timeouts::POLL_TIMEOUT;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::session::Session;

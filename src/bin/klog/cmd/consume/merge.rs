@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use klog::client::{ClientError, ConsumerRecord, Fetched};
 use klog::internal::tools::read::OwnedRecord;
+use klog::internal::tools::read::source::read_up_to;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::{Offset, TopicPartition};
-
-use super::plan::read_up_to;
 
 /// The buffer budget for all partitions together. A partition that exceeds its part of it is
 /// paused.

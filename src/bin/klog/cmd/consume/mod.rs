@@ -1,6 +1,6 @@
 //! `klog consume`: prints records to stdout, up to an end or indefinitely (follow mode).
 //!
-//! `Consumer (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) →
+//! `Source (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) →
 //! Committer (in a group)`
 //!
 //! `run.rs` starts the loop of a `Mode`: `poll.rs` for ranges and groups, `tail.rs`,
@@ -13,8 +13,6 @@ mod command;
 mod committer;
 mod emit;
 mod exec;
-mod follow;
-mod group;
 mod key_offsets;
 mod last_per_key;
 mod membership;
@@ -23,11 +21,10 @@ mod mode;
 mod options;
 mod parallel;
 mod pipeline;
-mod plan;
 mod poll;
 mod printer;
 mod processed;
-mod range_scan;
+mod reading;
 mod replay;
 mod run;
 #[cfg(test)]
@@ -37,10 +34,6 @@ mod selection;
 mod share;
 mod sink;
 mod stdout;
-mod subscription;
 mod tail;
-mod timeouts;
-mod transactions;
-mod watch;
 
 pub use command::command;

@@ -14,11 +14,11 @@ use klog::internal::registry::serdes::Decoding;
 use klog::internal::tools::read::pipeline::{
     Decodings, Expression, Need, Needs, Nesting, Pipeline, Presentation,
 };
+use klog::internal::tools::read::source::Subscription;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};
-use super::subscription::Subscription;
 use crate::args::{patterns, unique};
 use crate::cmd::bad_records::ProblemCounts;
 use crate::context::Context;
@@ -136,6 +136,11 @@ impl Options {
             control: args.control,
             problem_counts: ProblemCounts::new(ctx.out),
         })
+    }
+
+    /// Returns how long a run with an end waits for the transactions that were open at its start.
+    pub fn transaction_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
     /// Returns whether a filter or `--jq` selects the records.

@@ -2,6 +2,7 @@
 
 use klog::client::Consumer;
 use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::read::source::{Plan, PlanParams, Source};
 use klog::types::TopicName;
 
 use super::args::ConsumeArgs;
@@ -12,11 +13,9 @@ use super::exec::processor::Processor;
 use super::exec::runner::Runner;
 use super::mode::Mode;
 use super::options::{AUTO_COMMIT, Options};
-use super::plan::Plan;
-use super::poll::Poller;
 use super::sink::Sink;
 use super::tail::TailSearch;
-use super::{last_per_key, selection, share};
+use super::{last_per_key, poll, selection, share};
 use crate::cmd::pipeline::narrow;
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
@@ -66,25 +65,59 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         return tail(&session, &options, &topics, count);
     }
 
-    let plan = Plan::new(&session, &options, &mode, &topics, backlog.as_ref())?;
+    let plan = plan(&session, &options, &mode, &topics, backlog.as_ref())?;
     let is_incomplete = !plan.errors.is_empty();
     for error in &plan.errors {
         ctx.out.error(&error::from_client(error, error.to_string()));
     }
-    if options.count == Some(0) || plan.is_done() {
+    if options.count == Some(0) || plan.is_empty() {
         return if is_incomplete { Err(SilentExit(FAILED).into()) } else { Ok(()) };
     }
-    let sink = Sink::open(&session, &options, &mode, plan.total(), is_incomplete)?;
-    drive(&session, sink, async |sink, consumer| {
+    let sink = Sink::open(&session, &options, &mode, plan.total, is_incomplete)?;
+    drive(&session, sink, async |sink, source| {
         if matches!(mode, Mode::LastPerKey) {
-            return last_per_key::run(sink, consumer, &plan).await;
+            return last_per_key::run(sink, source, &plan).await;
         }
-        let Some(runner) = &runner else {
-            return Poller::start(sink, consumer, plan, &topics).await?.run().await;
-        };
+        let Some(runner) = &runner else { return poll::run(sink, source, plan).await };
         let processor = Processor::new(runner, dead_letters, options.count, ctx.out);
-        member::run(sink, consumer, plan, &topics, processor).await
+        member::run(sink, source, plan, processor).await
     })
+}
+
+/// Resolves the flags to the range of each partition.
+fn plan(
+    session: &Session,
+    options: &Options,
+    mode: &Mode,
+    topics: &[TopicName],
+    backlog: Option<&Backlog>,
+) -> anyhow::Result<Plan> {
+    let in_group = mode.group().is_some();
+    let reset = session.client.config().consumer.offset_reset;
+    let params = PlanParams {
+        partitions: &selection::partitions(session, options, topics)?,
+        from: match backlog {
+            Some(_) => OffsetExpr::Start,
+            None => selection::start_offset(options.range, reset, in_group),
+        },
+        starts: &backlog.map(Backlog::starts).unwrap_or_default(),
+        to: match options.range.to {
+            // Nothing is read, so no transaction is waited for.
+            _ if options.count == Some(0) => None,
+            // A late record of a time range can be anywhere up to the log end.
+            Some(OffsetExpr::Time(_)) if !in_group => Some(OffsetExpr::End),
+            to => to,
+        },
+        in_group,
+        awaits_ends: !options.exit,
+        streams: !matches!(mode, Mode::LastPerKey),
+        timeout: options.transaction_timeout(),
+    };
+    let plan = session.block_on(Plan::new(&session.client, &params, &session.out))?;
+    if let Some(backlog) = backlog {
+        backlog.check(session, &plan.watermarks)?;
+    }
+    Ok(plan)
 }
 
 fn tail(
@@ -98,22 +131,22 @@ fn tail(
     }
     let search = TailSearch::new(session, options, topics, count)?;
     let sink = Sink::open(session, options, &Mode::Tail(count), None, false)?;
-    drive(session, sink, async |sink, consumer| {
-        let Some(plan) = search.run(sink, consumer).await? else { return Ok(()) };
-        Poller::start(sink, consumer, plan, topics).await?.run().await
+    drive(session, sink, async |sink, source| {
+        let Some(plan) = search.run(sink, source).await? else { return Ok(()) };
+        poll::run(sink, source, plan).await
     })
 }
 
-/// Runs the loop of a mode with a new consumer, and closes the sink whatever the result.
+/// Runs the loop of a mode with a new source, and closes the sink whatever the result.
 fn drive<'a>(
-    session: &Session,
+    session: &'a Session,
     mut sink: Sink<'a>,
-    read: impl AsyncFnOnce(&mut Sink<'a>, &mut Consumer) -> anyhow::Result<()>,
+    read: impl AsyncFnOnce(&mut Sink<'a>, &mut Source<'a>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut consumer = session.enter(|| Consumer::new(&session.client));
-    consumer.show_control(sink.options.control);
-    let result = session.block_on(read(&mut sink, &mut consumer));
-    session.block_on(sink.close(consumer, result))
+    let mut source = Source::new(session.enter(|| Consumer::new(&session.client)), &session.out);
+    source.consumer.show_control(sink.options.control);
+    let result = session.block_on(read(&mut sink, &mut source));
+    session.block_on(sink.close(source.consumer, result))
 }
 
 fn connect(

@@ -3,9 +3,9 @@
 use std::io::{self, IsTerminal as _};
 
 use klog::client::Fetched;
+use klog::internal::tools::read::source::read_up_to;
 use klog::types::Offset;
 
-use super::plan::read_up_to;
 use crate::output::{self, Output, Progress, Unit};
 
 pub struct SearchProgress {

@@ -5,10 +5,10 @@ use klog::internal::client::try_concurrently;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange};
 use klog::internal::records::time::now_ms;
 use klog::internal::tools::offsets;
+use klog::internal::tools::read::source::Subscription;
 use klog::types::{TopicName, TopicPartition};
 
 use super::options::Options;
-use super::subscription::Subscription;
 use crate::cmd::topic;
 use crate::error::{Code, Failure};
 use crate::session::Session;

@@ -1,13 +1,14 @@
 //! The output of a run without `--share`: formats records, writes them to stdout, and ends the run.
 
 use std::ops::ControlFlow;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, Consumer, Fetched};
 use klog::internal::records::jq::interrupt_long_evaluations;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::tools::CancellationToken;
 use klog::internal::tools::read::OwnedRecord;
+use klog::internal::tools::read::source::POLL_TIMEOUT;
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::{Offset, TopicPartition};
 
@@ -18,7 +19,6 @@ use super::printer::Printer;
 use super::processed::RunEnd;
 use super::search_progress::SearchProgress;
 use super::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
-use super::timeouts::POLL_TIMEOUT;
 use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::count_of;
@@ -192,6 +192,19 @@ impl<'a> Sink<'a> {
     pub fn commit_if_due(&mut self, consumer: &Consumer) -> anyhow::Result<()> {
         let Some(membership) = &mut self.membership else { return Ok(()) };
         membership.commit_if_due(consumer, &mut self.stdout)
+    }
+
+    /// Waits for the next part of a search, until a signal or `--timeout`. `timed_out` is the
+    /// message for that.
+    pub async fn wait<T>(
+        &self,
+        next: impl Future<Output = T>,
+        timed_out: &str,
+    ) -> anyhow::Result<T> {
+        let timeout = self.options.timeout.map_or(Duration::MAX, |it| it.max(POLL_TIMEOUT * 2));
+        let waited = self.shutdown.run_until_cancelled(tokio::time::timeout(timeout, next)).await;
+        let failure = |_| Failure::failed(Code::Timeout, format!("{timed_out} (--timeout)")).into();
+        waited.ok_or(Interrupted)?.map_err(failure)
     }
 
     /// Returns the number of records that were printed, or that `--exec` has finished.

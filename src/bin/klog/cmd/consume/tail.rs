@@ -7,21 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use klog::client::{Cluster, Consumer, Fetched, Isolation};
+use klog::client::{Cluster, Fetched, Isolation};
+use klog::internal::tools::log_end;
 use klog::internal::tools::offsets::Watermarks;
 use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::backward_search::{ByTime, Tail};
-use klog::internal::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use klog::internal::tools::read::source::{Plan, Ranges, Source, SourceEvent};
 use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::options::Options;
-use super::plan::Plan;
-use super::range_scan::next_event;
 use super::selection::partitions;
 use super::sink::Sink;
 use super::stdout::FlushUntil;
-use super::transactions;
 use crate::output::report::count_of;
 use crate::session::Session;
 
@@ -57,9 +55,11 @@ impl TailSearch {
         let written =
             if needs_all { fetch(Isolation::ReadUncommitted)? } else { Watermarks::default() };
         let mut ends = fetch(isolation)?;
-        let held_back = transactions::held_back(&ends, written.end_offsets());
-        if !held_back.is_empty() {
-            transactions::wait(session, held_back, options.timeout)?;
+        if ends.holds_back(&written) {
+            let timeout = options.transaction_timeout();
+            let wait =
+                log_end::require_readable(&session.client, &tps, None, timeout, &session.out);
+            session.block_on(wait)?;
             ends = fetch(isolation)?;
         }
         let log = |tp: &TopicPartition| {
@@ -75,20 +75,19 @@ impl TailSearch {
     pub async fn run(
         mut self,
         sink: &mut Sink<'_>,
-        consumer: &mut Consumer,
+        source: &mut Source<'_>,
     ) -> anyhow::Result<Option<Plan>> {
         loop {
             let ranges = self.search.next_ranges();
             if ranges.is_empty() {
                 break;
             }
-            self.read_windows(sink, consumer, ranges).await?;
+            self.read_windows(sink, source, ranges).await?;
         }
         let after = Plan::following(&self.search.ends(), self.metadata);
         let mut newest = self.search.finish();
-        fill_placeholders(sink, consumer, &mut newest).await?;
-        consumer.unassign(&consumer.assignment());
-        consumer.disable_merge_mode();
+        fill_placeholders(sink, source, &mut newest).await?;
+        source.consumer.disable_merge_mode();
 
         let mut missing_count = 0;
         for (tp, record) in newest {
@@ -97,12 +96,12 @@ impl TailSearch {
                 continue;
             }
             let index = sink.stdout.index(&tp);
-            let stop = sink.print_owned(consumer, &tp, index, &record)?;
+            let stop = sink.print_owned(&source.consumer, &tp, index, &record)?;
             if stop.is_some() {
                 return Ok(None);
             }
         }
-        sink.flush(consumer, FlushUntil::Written)?;
+        sink.flush(&source.consumer, FlushUntil::Written)?;
         if missing_count > 0 {
             let missing = count_of(missing_count, "record");
             sink.out.warn(format!("the result lacks {missing} that vanished during the search"));
@@ -114,14 +113,14 @@ impl TailSearch {
     async fn read_windows(
         &mut self,
         sink: &mut Sink<'_>,
-        consumer: &mut Consumer,
+        source: &mut Source<'_>,
         ranges: Ranges,
     ) -> anyhow::Result<()> {
         let mut requested: BTreeSet<_> = ranges.keys().cloned().collect();
-        let mut reader = start_reader(consumer, ranges).await?;
-        while let Some(event) = next_event(&mut reader, consumer, sink, TIMED_OUT).await? {
+        start_ranges(source, ranges).await?;
+        while let Some(event) = next_event(source, sink).await? {
             let (tp, log_end) = match event {
-                RangeEvent::Records { fetched, end } => {
+                SourceEvent::Records { fetched, end } => {
                     match fetched.rewound().and(fetched.end()) {
                         Some(log_end) => (fetched.tp().clone(), log_end),
                         None => {
@@ -130,16 +129,18 @@ impl TailSearch {
                         }
                     }
                 }
-                RangeEvent::Truncated { tp, end } => (tp, end),
-                RangeEvent::Failed { tp, error, was_finished } => {
+                SourceEvent::Truncated { tp, end } => (tp, end),
+                SourceEvent::Failed { tp, error, was_finished } => {
                     self.search.stop(&tp, was_finished);
-                    sink.fail(consumer, error)?;
+                    sink.fail(&source.consumer, error)?;
                     continue;
                 }
+                // The newest records are those that still exist.
+                _ => continue,
             };
 
             // The log was truncated, so the partition starts again from its new end.
-            reader.finish(consumer, &tp);
+            source.finish(&tp);
             requested.remove(&tp);
             self.search.restart(&tp, log_end);
         }
@@ -183,7 +184,7 @@ impl TailSearch {
 /// Fetches the records of the placeholders. One stays if its record was removed in the meantime.
 async fn fill_placeholders(
     sink: &mut Sink<'_>,
-    consumer: &mut Consumer,
+    source: &mut Source<'_>,
     newest: &mut ByTime<OwnedRecord>,
 ) -> anyhow::Result<()> {
     let mut selected: BTreeMap<_, _> =
@@ -196,16 +197,16 @@ async fn fill_placeholders(
         }
     }
 
-    let mut reader = start_reader(consumer, ranges).await?;
-    while let Some(event) = next_event(&mut reader, consumer, sink, TIMED_OUT).await? {
+    start_ranges(source, ranges).await?;
+    while let Some(event) = next_event(source, sink).await? {
         match event {
-            RangeEvent::Records { fetched, .. } => {
+            SourceEvent::Records { fetched, .. } => {
                 if let Some(records) = selected.get_mut(fetched.tp()) {
                     fill_from(&fetched, records)?;
                 }
             }
-            RangeEvent::Truncated { .. } => {}
-            RangeEvent::Failed { error, .. } => sink.fail(consumer, error)?,
+            SourceEvent::Failed { error, .. } => sink.fail(&source.consumer, error)?,
+            _ => {}
         }
     }
     Ok(())
@@ -238,7 +239,15 @@ fn fill_from(fetched: &Fetched, records: &mut [OwnedRecord]) -> anyhow::Result<(
     Ok(())
 }
 
-async fn start_reader(consumer: &mut Consumer, ranges: Ranges) -> anyhow::Result<RangeReader> {
-    consumer.enable_merge_mode((FETCH_BYTES / ranges.len().max(1)).max(PARTITION_FETCH_BYTES_MIN));
-    Ok(RangeReader::start(consumer, ranges).await?)
+async fn start_ranges(source: &mut Source<'_>, ranges: Ranges) -> anyhow::Result<()> {
+    let fetch_bytes = (FETCH_BYTES / ranges.len().max(1)).max(PARTITION_FETCH_BYTES_MIN);
+    source.consumer.enable_merge_mode(fetch_bytes);
+    Ok(source.read(ranges).await?)
+}
+
+async fn next_event(
+    source: &mut Source<'_>,
+    sink: &Sink<'_>,
+) -> anyhow::Result<Option<SourceEvent>> {
+    Ok(sink.wait(source.next_event(), TIMED_OUT).await??)
 }

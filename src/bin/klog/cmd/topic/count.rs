@@ -5,19 +5,18 @@ mod print;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 
-use klog::client::Fetched;
+use klog::client::{Consumer, Fetched};
 use klog::internal::client::StoredBatch;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::periods::Periods;
 use klog::internal::records::time::now_ms;
 use klog::internal::tools::copy::CLIENT_PROPERTIES;
-use klog::internal::tools::read::blocking::FetchReader;
 use klog::internal::tools::read::count::{Count, CountParams, Counted, Counter, Function, Rank};
 use klog::internal::tools::read::pipeline::{Expression, Problem};
-use klog::internal::tools::read::range_reader::Ranges;
 use klog::internal::tools::read::snapshot;
+use klog::internal::tools::read::source::{Ranges, Source};
 use klog::internal::tools::read::time_range::TimeFilter;
-use klog::internal::tools::{ToolError, offsets};
+use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::Offset;
 
 use self::print::{Format, Printer};
@@ -27,7 +26,7 @@ use crate::args::{self, Partitions};
 use crate::cmd::pipeline;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Unit;
 use crate::process::parallel::{in_order, threads_count};
 use crate::session::{self, CommandProperties, Session};
@@ -181,21 +180,41 @@ fn run(args: CountArgs, ctx: &Context) -> anyhow::Result<()> {
     let started_ms = now_ms();
     let ranges =
         snapshot::ranges(session.endpoint(), &tps, filter.range, args.wait.timeout(), &out)?;
-    let counted = count(&session, ranges, &params, &filter)?;
+    let is_trimmed = params.periods.is_some() && starts_at_trimmed_log(&session, &ranges)?;
+    let (counted, gaps) = count(&session, ranges, &params, &filter)?;
 
     let time = |bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None };
     // "The last day" ends now, even if its last hours have no records.
     let ends_now =
         filter.has_relative_time && filter.range.to.is_none_or(|to| to == OffsetExpr::End);
     let end_ms = time(filter.range.to).or(ends_now.then_some(started_ms));
+    // The periods before the oldest record may have had records.
+    let start_ms = time(filter.range.from).filter(|_| !is_trimmed);
+    if is_trimmed && time(filter.range.from).is_some() {
+        out.info(
+            "older records were deleted, so the periods before the oldest record are left out",
+        );
+    }
     let empty = if args.top.is_some() && args.by.is_empty() {
         Vec::new()
     } else {
-        counted.empty_periods(&params, time(filter.range.from), end_ms)?
+        counted.empty_periods(&params, start_ms, end_ms)?
     };
     let top = args.top.map(NonZeroUsize::get);
     let groups = rank.arrange(counted.groups.iter().chain(&empty), &params, top);
-    Ok(printer.print(&counted, params.has_groups().then_some(&groups[..]), rank)?)
+    printer.print(&counted, params.has_groups().then_some(&groups[..]), rank)?;
+    for gap in &gaps {
+        out.error(&gap.into());
+    }
+    if gaps.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+}
+
+/// Returns whether a range starts with the oldest record of a log that has lost earlier ones.
+fn starts_at_trimmed_log(session: &Session, ranges: &Ranges) -> anyhow::Result<bool> {
+    let logs = session.watermarks(&Vec::from_iter(ranges.keys().cloned()))?;
+    Ok(ranges.iter().any(|(tp, range)| {
+        logs.of(tp).is_some_and(|(start, _)| start > Offset::ZERO && range.start <= start)
+    }))
 }
 
 fn aggregate_flags(args: &CountArgs) -> Vec<AggregateFlag<'_>> {
@@ -255,26 +274,33 @@ fn parse_rank(column: Option<&str>, aggregates: &[AggregateFlag<'_>]) -> Result<
     }
 }
 
-/// Reads the ranges, and counts their records on all cores.
+/// Reads the ranges, and counts their records on all cores. Also returns the gaps in them.
 fn count(
     session: &Session,
     ranges: Ranges,
     params: &CountParams,
     filter: &Filter,
-) -> Result<Counted, ToolError> {
+) -> Result<(Counted, Vec<ToolError>), ToolError> {
     let out = session.out;
     let count = Count::new(params);
     let mut counters = Vec::from_iter((0..threads_count()).map(|_| Counter::new(&count)));
     let mut progress = out.progress("read", Some(snapshot::offsets_count(&ranges)), Unit::Records);
-    let mut reader = FetchReader::new(session.endpoint(), &out);
-    reader.start(ranges)?;
+    let mut source = Source::new(session.enter(|| Consumer::new(&session.client)), &out);
+    session.block_on(source.read(ranges))?;
+    let mut gaps = Vec::new();
 
     let mut offsets_count = 0;
     let mut round = Vec::new();
     let mut round_bytes = 0;
-    while let Some((fetched, end)) = reader.next_fetch()? {
-        offsets::warn_discontinuity(&out, &fetched, Some(end));
-        let read = fetched.next_offset().min(end) - fetched.from_offset();
+    while let Some(next) = session.block_on(source.next_records()).transpose() {
+        let (fetched, end) = match next {
+            Err(gap) if matches!(gap.kind, ToolErrorKind::SourceGap) => {
+                gaps.push(gap);
+                continue;
+            }
+            next => next?,
+        };
+        let read = end - fetched.from_offset();
         offsets_count += read.get().unsigned_abs();
         progress.set(offsets_count);
         round_bytes += fetched.bytes_len();
@@ -287,7 +313,7 @@ fn count(
     }
     count_fetches(&mut counters, &round, filter)?;
     progress.clear();
-    count.finish(counters)
+    Ok((count.finish(counters)?, gaps))
 }
 
 /// Consecutive batches of a fetch, with that fetch and the end of its range.

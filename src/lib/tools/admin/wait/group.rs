@@ -12,6 +12,7 @@ use crate::tools::admin::groups::GroupState;
 use crate::tools::log_end;
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Source;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 use super::obligation::{Obligation, PartitionState, Progress};
@@ -78,21 +79,17 @@ impl GroupWait {
         timeout: Duration,
         reporter: &dyn Reporter,
     ) -> Result<Shortfall, ClientError> {
-        let mut consumer = Consumer::new(client);
+        let mut source = Source::new(Consumer::new(client), reporter);
         let mut is_first = true;
-        poll(timeout, async || {
-            self.check(&mut consumer, std::mem::take(&mut is_first), reporter).await
-        })
-        .await
+        poll(timeout, async || self.check(&mut source, std::mem::take(&mut is_first)).await).await
     }
 
     async fn check(
         &mut self,
-        consumer: &mut Consumer,
+        source: &mut Source<'_>,
         is_first: bool,
-        reporter: &dyn Reporter,
     ) -> Result<Shortfall, ClientError> {
-        let client = consumer.client().clone();
+        let client = source.consumer.client().clone();
         let group = GroupState::fetch(&client.admin(), &self.group).await?;
         self.members = group.info.members.len();
         self.has_no_members = group.info.members_count() == Some(0);
@@ -109,9 +106,9 @@ impl GroupWait {
                 let _ = tokio::time::timeout(BEST_EFFORT_TIMEOUT, self.take_initial_ends(&client))
                     .await;
             }
-            shortfall = self.check_offsets(consumer, &group, reporter).await?;
+            shortfall = self.check_offsets(source, &group).await?;
             if shortfall.is_empty() && group.exists() {
-                shortfall = self.check_repartitioned(consumer, &group, reporter).await?;
+                shortfall = self.check_repartitioned(source, &group).await?;
             }
         }
 
@@ -164,9 +161,8 @@ impl GroupWait {
     /// renewals even if new input keeps arriving.
     async fn check_repartitioned(
         &mut self,
-        consumer: &mut Consumer,
+        source: &mut Source<'_>,
         group: &GroupState,
-        reporter: &dyn Reporter,
     ) -> Result<Shortfall, ClientError> {
         if self.named.is_empty() && !self.has_seen_subscriptions {
             return Ok(Shortfall::of(vec![format!(
@@ -175,7 +171,7 @@ impl GroupWait {
             )]));
         }
         if group.info.members.is_empty() || !shows_subscriptions(&group.info) {
-            let found = repartition::find(consumer.client(), &self.group).await?;
+            let found = repartition::find(source.consumer.client(), &self.group).await?;
             self.topics.extend(found);
         }
 
@@ -185,16 +181,15 @@ impl GroupWait {
         }
         self.renewals_count += 1;
         self.obligations.retain(|tp, _| !is_own(&tp.topic));
-        self.check_offsets(consumer, group, reporter).await
+        self.check_offsets(source, group).await
     }
 
     async fn check_offsets(
         &mut self,
-        consumer: &mut Consumer,
+        source: &mut Source<'_>,
         group: &GroupState,
-        reporter: &dyn Reporter,
     ) -> Result<Shortfall, ClientError> {
-        let client = consumer.client().clone();
+        let client = source.consumer.client().clone();
         let states = self.observe(&client, group).await?;
         // This comes first, because the group may have committed other records at these offsets.
         let lost = self.find_truncated(&client, &states).await?;
@@ -208,7 +203,7 @@ impl GroupWait {
                 unread.insert(tp, range);
             }
         }
-        for (tp, record) in last_record::find(consumer, &unread, reporter).await? {
+        for (tp, record) in last_record::find(source, &unread).await? {
             if let Some(obligation) = self.obligations.get_mut(&tp) {
                 obligation.set_last_record(record);
             }

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use crate::client::{ClientError, Consumer, ErrorCode, Isolation};
-use crate::tools::Reporter;
+use crate::client::{ClientError, ErrorCode, Isolation};
 use crate::tools::offsets::Watermarks;
-use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::tools::read::source::{Ranges, Source, SourceEvent};
 use crate::types::{RecordCount, TopicPartition};
 
 use super::obligation::LastRecord;
@@ -21,9 +20,8 @@ pub(in crate::tools) type LastRecords = BTreeMap<TopicPartition, Option<LastReco
 /// Searches non-empty ranges backwards. Leaves out a partition whose range was deleted or truncated
 /// during the search.
 pub(in crate::tools) async fn find(
-    consumer: &mut Consumer,
+    source: &mut Source<'_>,
     ranges: &Ranges,
-    reporter: &dyn Reporter,
 ) -> Result<LastRecords, ClientError> {
     let mut found = LastRecords::new();
     let mut unread = ranges.clone();
@@ -36,7 +34,7 @@ pub(in crate::tools) async fn find(
             windows.insert(tp.clone(), start..range.end);
             range.end = start;
         }
-        read(consumer, &windows, &mut found, reporter).await?;
+        read(source, &windows, &mut found).await?;
         unread.retain(|tp, range| !range.is_empty() && !found.contains_key(tp));
         window_len = window_len.saturating_mul(GROWTH);
     }
@@ -45,7 +43,7 @@ pub(in crate::tools) async fn find(
     if empty.is_empty() {
         return Ok(found);
     }
-    let admin = consumer.client().admin();
+    let admin = source.consumer.client().admin();
     let now = Watermarks::fetch(&admin, &empty, Isolation::ReadCommitted).await?.require_all()?;
     for tp in empty {
         let range = &ranges[&tp];
@@ -58,15 +56,14 @@ pub(in crate::tools) async fn find(
 
 /// Adds the last record of each window that has one to `found`.
 async fn read(
-    consumer: &mut Consumer,
+    source: &mut Source<'_>,
     windows: &Ranges,
     found: &mut LastRecords,
-    reporter: &dyn Reporter,
 ) -> Result<(), ClientError> {
-    let mut reader = RangeReader::start(consumer, windows.clone()).await?;
-    while !reader.is_done() {
-        match reader.next(consumer, reporter).await {
-            Ok(Some(RangeEvent::Records { fetched, end })) => {
+    source.read(windows.clone()).await?;
+    while !source.is_done() {
+        match source.next_event().await {
+            Ok(Some(SourceEvent::Records { fetched, end })) => {
                 let mut last = None;
                 let _ = fetched.for_each(|record| {
                     if record.offset >= end {
@@ -83,7 +80,7 @@ async fn read(
                 }
             }
             // Without the right to read, every offset may be a record.
-            Ok(Some(RangeEvent::Failed { error, .. })) | Err(error)
+            Ok(Some(SourceEvent::Failed { error, .. })) | Err(error)
                 if error.code() == Some(ErrorCode::TopicAuthorizationFailed) =>
             {
                 for (tp, window) in windows {
@@ -92,8 +89,8 @@ async fn read(
                 }
                 break;
             }
-            Ok(Some(RangeEvent::Failed { error, .. })) | Err(error) => return Err(error),
-            Ok(Some(RangeEvent::Truncated { .. }) | None) => (),
+            Ok(Some(SourceEvent::Failed { error, .. })) | Err(error) => return Err(error),
+            Ok(_) => (),
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use crate::client::{Client, ClientError, Consumer, Isolation};
 use crate::records::text::count_of;
 use crate::tools::Reporter;
 use crate::tools::offsets::Watermarks;
-use crate::tools::read::range_reader::{RangeEvent, RangeReader, Ranges};
+use crate::tools::read::source::{Ranges, Source, SourceEvent};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 use super::{Shortfall, poll};
@@ -45,24 +45,20 @@ impl TopicWait {
         timeout: Duration,
         reporter: &dyn Reporter,
     ) -> Result<Shortfall, ClientError> {
-        let mut consumer = Consumer::new(client);
-        poll(timeout, async || self.check(&mut consumer, reporter).await.map(Shortfall::of)).await
+        let mut source = Source::new(Consumer::new(client), reporter);
+        poll(timeout, async || self.check(&mut source).await.map(Shortfall::of)).await
     }
 
-    async fn check(
-        &mut self,
-        consumer: &mut Consumer,
-        reporter: &dyn Reporter,
-    ) -> Result<Vec<String>, ClientError> {
+    async fn check(&mut self, source: &mut Source<'_>) -> Result<Vec<String>, ClientError> {
         let has_earlier_count = self.count > 0;
-        let missing = self.count_new(consumer, reporter).await?;
+        let missing = self.count_new(source).await?;
         if !missing.is_empty() || !has_earlier_count {
             return Ok(missing);
         }
 
         // Compaction leaves no sign that it has removed records which an earlier check counted.
         self.forget();
-        self.count_new(consumer, reporter).await
+        self.count_new(source).await
     }
 
     fn forget(&mut self) {
@@ -71,12 +67,8 @@ impl TopicWait {
     }
 
     /// Counts the records after [`Self::positions`], and describes what is missing.
-    async fn count_new(
-        &mut self,
-        consumer: &mut Consumer,
-        reporter: &dyn Reporter,
-    ) -> Result<Vec<String>, ClientError> {
-        let client = consumer.client().clone();
+    async fn count_new(&mut self, source: &mut Source<'_>) -> Result<Vec<String>, ClientError> {
+        let client = source.consumer.client().clone();
         let info = client.refresh_topic(&self.topic, false).await?;
         let tps: Vec<_> = info.partitions.iter().map(|partition| info.tp(partition)).collect();
         let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted)
@@ -94,24 +86,26 @@ impl TopicWait {
         }
 
         let ranges = self.uncounted_ranges(&tps, &stable);
-        let mut reader = RangeReader::start(consumer, ranges).await?;
-        while !reader.is_done() && self.count < self.wanted {
-            match reader.next(consumer, reporter).await? {
-                Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_none() => {
+        source.read(ranges).await?;
+        while self.count < self.wanted
+            && let Some(event) = source.next_event().await?
+        {
+            match event {
+                SourceEvent::Records { fetched, .. } if fetched.rewound().is_none() => {
                     let _ = fetched.for_each(|_| {
                         self.count += 1;
                         ControlFlow::<()>::Continue(())
                     })?;
                     self.positions.insert(fetched.tp().clone(), fetched.next_offset());
                 }
-                Some(RangeEvent::Records { .. } | RangeEvent::Truncated { .. }) => {
+                SourceEvent::Records { .. } | SourceEvent::Truncated { .. } => {
                     self.forget();
                     return Ok(vec![
                         "the log was truncated while its records were counted".to_owned(),
                     ]);
                 }
-                Some(RangeEvent::Failed { error, .. }) => return Err(error),
-                None => (),
+                SourceEvent::Failed { error, .. } => return Err(error),
+                _ => (),
             }
         }
 

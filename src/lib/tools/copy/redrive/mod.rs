@@ -18,7 +18,7 @@ use crate::client::TopicInfo;
 use crate::records::binary_headers::number;
 use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
-use crate::tools::read::blocking::{read_fetches, read_records};
+use crate::tools::read::blocking::read_records;
 use crate::tools::write::job::ProgressStore;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};

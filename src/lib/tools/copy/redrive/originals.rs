@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{ControlFlow, Range};
 
 use super::headers::{ErrorHeaders, Framework, is_error_header};
-use super::{is_reserved, missing_original, read_fetches};
+use super::{is_reserved, missing_original};
 use crate::client::{Consumer, ConsumerRecord, Header, Isolation, NewRecord, TimestampType};
 use crate::records::binary_headers::number;
 use crate::tools::admin::topic_config::{try_describe, value_in};
 use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Source;
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 
@@ -25,8 +26,7 @@ const DEFAULT_AHEAD_MS_MAX: i64 = 3_600_000;
 /// many.
 pub struct Originals<'a> {
     endpoint: Endpoint<'a>,
-    reporter: &'a dyn Reporter,
-    consumer: Consumer,
+    source: Source<'a>,
     /// The offsets that each partition had at its first lookup, or why it cannot be read.
     logs: Vec<(TopicPartition, Result<Range<Offset>, String>)>,
     windows: VecDeque<Window>,
@@ -109,8 +109,7 @@ impl<'a> Originals<'a> {
         let consumer = endpoint.enter(|| Consumer::new(endpoint.client));
         Originals {
             endpoint,
-            reporter,
-            consumer,
+            source: Source::new(consumer, reporter),
             logs: Vec::new(),
             windows: VecDeque::new(),
             ahead_ms_max: BTreeMap::new(),
@@ -263,22 +262,16 @@ impl<'a> Originals<'a> {
             bytes_len: size_of::<Window>(),
         };
         let ranges = Ranges::from([(tp.clone(), window.offsets.clone())]);
-        read_fetches(
-            self.endpoint,
-            &mut self.consumer,
-            ranges,
-            self.reporter,
-            &mut |fetched, _| {
-                window.offsets.end = window.offsets.end.max(fetched.next_offset());
-                let _: ControlFlow<()> = fetched.for_each(|record| {
-                    let original = Original::copy(record);
-                    window.bytes_len += original.bytes_len();
-                    window.records.push(original);
-                    ControlFlow::Continue(())
-                })?;
-                Ok(())
-            },
-        )?;
+        self.endpoint.wait(self.source.read(ranges))?;
+        while let Some((fetched, _)) = self.endpoint.wait(self.source.next_existing())? {
+            window.offsets.end = window.offsets.end.max(fetched.next_offset());
+            let _: ControlFlow<()> = fetched.for_each(|record| {
+                let original = Original::copy(record);
+                window.bytes_len += original.bytes_len();
+                window.records.push(original);
+                ControlFlow::Continue(())
+            })?;
+        }
 
         let mut bytes_len =
             window.bytes_len + self.windows.iter().map(|window| window.bytes_len).sum::<usize>();

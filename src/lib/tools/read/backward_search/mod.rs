@@ -3,7 +3,7 @@
 //! Kafka reads only forwards, so each partition is read in windows of offsets that move towards its
 //! start. A window can yield fewer records than offsets because of transaction markers, compaction
 //! and filters. The search does no I/O: the caller reads the windows with a
-//! [`RangeReader`](super::range_reader::RangeReader) and adds the matches.
+//! [`Source`](super::source::Source) and adds the matches.
 //!
 //! `partition.rs` has the search in one partition. [`Tail`] and [`Page`] choose the window sizes
 //! and select from the matches of all partitions.

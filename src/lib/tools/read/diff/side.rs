@@ -5,11 +5,10 @@ use std::ops::{ControlFlow, Range};
 
 use super::content::{Content, ContentReader};
 use super::{DiffError, Entry, Position, Run};
-use crate::client::{ConsumerRecord, Fetched};
+use crate::client::{Consumer, ConsumerRecord, Fetched};
 use crate::registry::RegistryClient;
 use crate::registry::serdes::SerdeError;
-use crate::tools::read::blocking::FetchReader;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::{Ranges, Source};
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName, TopicPartition};
 
@@ -31,7 +30,8 @@ pub(super) struct SideReader<'a> {
     run: &'a Run<'a>,
     /// The partitions that have not been started.
     unread: Ranges,
-    reader: FetchReader<'a>,
+    endpoint: Endpoint<'a>,
+    source: Source<'a>,
     contents: ContentReader,
     /// The next records of the current partition.
     pub entries: VecDeque<Entry>,
@@ -46,7 +46,8 @@ impl<'a> SideReader<'a> {
             name,
             run,
             unread: ranges,
-            reader: FetchReader::new(endpoint, run.reporter),
+            endpoint,
+            source: Source::new(endpoint.enter(|| Consumer::new(endpoint.client)), run.reporter),
             entries: VecDeque::new(),
         }
     }
@@ -72,7 +73,8 @@ impl<'a> SideReader<'a> {
     pub fn read_content(&mut self, position: Position) -> Result<Option<Content>, DiffError> {
         let Position { partition, offset } = position;
         self.start(TopicPartition { topic: self.name.clone(), partition }, offset..offset.next())?;
-        let Some((fetched, _)) = self.next_fetch()? else { return Ok(None) };
+        let next = self.endpoint.wait(self.source.next_existing());
+        let Some((fetched, _)) = next.map_err(|error| self.error(error))? else { return Ok(None) };
         let flow = fetched.for_each(|record| {
             if record.offset != offset {
                 return ControlFlow::Break(None);
@@ -89,22 +91,23 @@ impl<'a> SideReader<'a> {
     }
 
     fn start(&mut self, tp: TopicPartition, range: Range<Offset>) -> Result<(), DiffError> {
-        self.reader.start(Ranges::from([(tp, range)])).map_err(|error| self.error(error))
+        let started = self.endpoint.wait(self.source.read(Ranges::from([(tp, range)])));
+        started.map_err(|error| self.error(error.into()))
     }
 
     fn next_fetch(&mut self) -> Result<Option<(Fetched, Offset)>, DiffError> {
-        self.reader.next_fetch().map_err(|error| self.error(error))
+        self.endpoint.wait(self.source.next_records()).map_err(|error| match error.kind {
+            // The other topic's records would all count as differences.
+            ToolErrorKind::SourceGap => {
+                self.error(error.hint("leave out the oldest records, as with -o @-1d"))
+            }
+            _ => self.error(error),
+        })
     }
 
     fn add_entries(&mut self, fetched: &Fetched, end: Offset) -> Result<(), ToolError> {
         let Run { params, hasher, progress, offsets_count, .. } = self.run;
         let tp = fetched.tp();
-        if let Some(skipped) = fetched.skipped() {
-            let message = format!("{tp}: offset {} was deleted before it was read", skipped.start);
-            return Err(ToolError::new(ToolErrorKind::SourceGap, message)
-                .hint("leave out the oldest records, as with -o @-1d"));
-        }
-
         let flow = fetched.for_each(|record| {
             if record.offset >= end {
                 return ControlFlow::Break(Ok(()));

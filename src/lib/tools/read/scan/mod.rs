@@ -4,7 +4,7 @@
 mod error;
 mod sandbox;
 
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,20 +15,21 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::backward_search::{Page, Timestamps};
+use super::blocking::for_each_before;
 use super::pipeline::{
     KeyFilter, OnError, Pipeline, PipelineError, Presentation, Problem, ProblemKind, Selection,
     Worker,
 };
-use super::range_reader::{RangeEvent, RangeReader, Ranges};
+use super::source::{Ranges, Source};
 use super::time_range::TimeFilter;
 use crate::client::{Client, ClientConfig, ClientError, Consumer, Fetched, OffsetReset};
 use crate::records::command_line::CommandLine;
 use crate::records::filter::RecordFilter;
 use crate::records::jsonl::Embed;
 use crate::records::record::{HeaderView, RecordView};
-use crate::tools::Silent;
 use crate::tools::read::OwnedRecord;
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::tools::{Silent, ToolErrorKind};
+use crate::types::{CollectMap as _, Offset};
 pub use error::ScanError;
 use sandbox::{Evaluated, Job, Outcome, Sandbox};
 pub use sandbox::{JQ_WORKER_NAME, run_jq_worker};
@@ -118,7 +119,7 @@ pub struct ScanParams<'a> {
 /// Finds the records that match.
 pub struct Scanner {
     pub client: Client,
-    consumer: Consumer,
+    source: Source<'static>,
     limit: ScanLimit,
     times: TimeFilter,
     /// Selects records, and decodes them for `expression` or else for the sink.
@@ -176,7 +177,7 @@ impl Scanner {
         }
         let client = limit.wait(client)??;
         Ok(Scanner {
-            consumer: Consumer::new(&client),
+            source: Source::new(Consumer::new(&client), &Silent),
             client,
             limit: limit.clone(),
             times,
@@ -195,15 +196,11 @@ impl Scanner {
     /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns
     /// each range's outer timestamps.
     pub fn read(&mut self, ranges: Ranges, sink: &mut Sink<'_>) -> Result<Timestamps> {
-        let mut reader =
-            self.limit.wait(Box::pin(RangeReader::start(&mut self.consumer, ranges)))??;
+        self.limit.wait(Box::pin(self.source.read(ranges)))??;
         let mut timestamps = Timestamps::new();
-        while !reader.is_done() {
-            let Some((fetched, end)) =
-                self.limit.wait(Box::pin(next_records(&mut reader, &mut self.consumer)))??
-            else {
-                continue;
-            };
+        while let Some((fetched, end)) =
+            self.limit.wait(Box::pin(next_records(&mut self.source)))??
+        {
             let mut outer = None;
             for_each_view(&fetched, end, &mut |view| {
                 outer.get_or_insert((view.timestamp, view.timestamp)).1 = view.timestamp;
@@ -323,24 +320,14 @@ pub fn configure_client(config: &mut ClientConfig) {
 
 /// Returns the next records and the end of their range. Fails if the offsets no longer refer to the
 /// records that were requested.
-pub async fn next_records(
-    reader: &mut RangeReader,
-    consumer: &mut Consumer,
-) -> Result<Option<(Fetched, Offset)>> {
-    let truncated =
-        |tp: &TopicPartition| ScanError::Changed(format!("{tp} was truncated during the scan"));
-    match reader.next(consumer, &Silent).await? {
-        Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
-            Err(truncated(fetched.tp()))
+pub async fn next_records(source: &mut Source<'_>) -> Result<Option<(Fetched, Offset)>> {
+    source.next_existing().await.map_err(|error| match error.kind {
+        ToolErrorKind::Client(cause) if matches!(*cause, ClientError::TopicRecreated { .. }) => {
+            ScanError::Changed("the topic was deleted and recreated during the scan".into())
         }
-        Some(RangeEvent::Records { fetched, end }) => Ok(Some((fetched, end))),
-        Some(RangeEvent::Truncated { tp, .. }) => Err(truncated(&tp)),
-        Some(RangeEvent::Failed { error: ClientError::TopicRecreated { .. }, .. }) => {
-            Err(ScanError::Changed("the topic was deleted and recreated during the scan".into()))
-        }
-        Some(RangeEvent::Failed { error, .. }) => Err(error.into()),
-        None => Ok(None),
-    }
+        ToolErrorKind::Client(cause) => ScanError::Client(*cause),
+        _ => ScanError::Changed(error.message),
+    })
 }
 
 /// Visits the records of a fetch that precede `end`, until `visit` fails.
@@ -349,16 +336,9 @@ pub fn for_each_view(
     end: Offset,
     visit: &mut dyn FnMut(&RecordView<'_>) -> Result<()>,
 ) -> Result<()> {
-    let flow = fetched.for_each(|record| {
-        if record.offset >= end {
-            return ControlFlow::Break(Ok(()));
-        }
-        match visit(&RecordView::of(fetched, record, &HeaderView::all(record))) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => ControlFlow::Break(Err(error)),
-        }
-    })?;
-    flow.break_value().unwrap_or(Ok(()))
+    for_each_before(fetched, end, |record| {
+        visit(&RecordView::of(fetched, record, &HeaderView::all(record)))
+    })
 }
 
 /// Describes a problem for a screen.

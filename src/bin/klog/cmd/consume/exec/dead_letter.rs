@@ -5,12 +5,12 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use klog::client::{Acks, ClientConfig, ClientError, ErrorCode, Header, NewRecord, Producer};
+use klog::internal::tools::read::source::Subscription;
 use klog::internal::tools::write::target::Target;
 use klog::types::{TopicName, TopicPartition};
 
 use super::queue::QueuedRecord;
 use super::runner::Outcome;
-use crate::cmd::consume::subscription::Subscription;
 use crate::error::Failure;
 use crate::output::Output;
 use crate::session::Session;

@@ -14,22 +14,21 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
-use klog::client::{Consumer, ConsumerConfig, Event};
-use klog::types::{TopicName, TopicPartition};
+use klog::client::{Consumer, ConsumerConfig};
+use klog::internal::tools::read::source::{POLL_TIMEOUT, Plan, Source, SourceEvent};
+use klog::types::TopicPartition;
 
 use super::jobs::Joined;
 use super::processor::{BACKLOG_BYTES_MAX, Processor};
-use crate::cmd::consume::plan::Plan;
-use crate::cmd::consume::poll::Poller;
+use crate::cmd::consume::reading::Reading;
 use crate::cmd::consume::sink::{Interrupted, Sink};
-use crate::cmd::consume::timeouts::POLL_TIMEOUT;
 use crate::output::is_peer_closed;
 
 /// The share of a rebalance's time that commands get. The rest is for the commit and the join.
 const REBALANCE_SHARE: f64 = 0.9;
 
 struct Member<'m, 'a> {
-    poller: Poller<'m, 'a>,
+    reading: Reading<'m, 'a>,
     processor: Processor<'m>,
     /// Whether the queues may hold records that existed at the start.
     is_catching_up: bool,
@@ -57,16 +56,15 @@ struct Stop {
 
 /// Processes records until the plan is done, or until `-c`, `--timeout`, a signal or an error ends
 /// the run. The caller commits the final positions.
-pub async fn run(
-    sink: &mut Sink<'_>,
-    consumer: &mut Consumer,
+pub async fn run<'a>(
+    sink: &mut Sink<'a>,
+    source: &mut Source<'a>,
     plan: Plan,
-    topics: &[TopicName],
     processor: Processor<'_>,
 ) -> anyhow::Result<()> {
-    consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
+    source.consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
     let mut member = Member {
-        poller: Poller::start(sink, consumer, plan, topics).await?,
+        reading: Reading::start(sink, source, plan).await?,
         processor,
         is_catching_up: false,
         paused: BTreeSet::new(),
@@ -90,7 +88,7 @@ impl Member<'_, '_> {
             let started = Instant::now();
             let wait = self.start_jobs();
             if self.is_catching_up {
-                self.poller.waits.exclude_scan(started);
+                self.reading.exclude_scan(started);
                 self.is_catching_up = !self.processor.is_idle();
             }
             self.update_positions();
@@ -106,7 +104,7 @@ impl Member<'_, '_> {
     }
 
     fn config(&self) -> &ConsumerConfig {
-        &self.poller.consumer.client().config().consumer
+        &self.reading.source.consumer.client().config().consumer
     }
 
     /// Stops the run. The first error is its result, but any other replaces a signal.
@@ -116,7 +114,7 @@ impl Member<'_, '_> {
         match &mut self.stop {
             None => self.stop = Some(Stop { error, deadline }),
             Some(stop) if stop.error.is::<Interrupted>() => stop.error = error,
-            Some(_) => self.poller.sink.out.warn_once(format!("{error:#}")),
+            Some(_) => self.reading.sink.out.warn_once(format!("{error:#}")),
         }
     }
 
@@ -124,7 +122,7 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return;
         }
-        if self.poller.sink.shutdown.is_cancelled() {
+        if self.reading.sink.shutdown.is_cancelled() {
             self.stop_on_error(Err(Interrupted.into()));
         } else if is_peer_closed(&io::stdout()) {
             // The commands inherit stdout, so they would all fail.
@@ -136,7 +134,7 @@ impl Member<'_, '_> {
         self.check_stop();
         let result = self.processor.finish(joined, self.stop.is_some());
         self.stop_on_error(result);
-        self.poller.waits.last_record = Instant::now();
+        self.reading.last_record = Instant::now();
     }
 
     /// Kills overdue commands, and continues the others if Ctrl-Z has stopped them.
@@ -147,7 +145,7 @@ impl Member<'_, '_> {
         let config = self.config();
         let allowed = config.poll_interval_max.saturating_sub(config.heartbeat_interval);
         if suspension.since.elapsed() >= allowed {
-            self.poller.consumer.expire_session();
+            self.reading.source.consumer.expire_session();
         }
         self.kill_overdue();
         children.resume(suspension);
@@ -160,7 +158,7 @@ impl Member<'_, '_> {
             let revocation = self.revocation.as_ref();
             revocation.is_some_and(|it| now >= it.deadline && it.partitions.contains(tp))
         };
-        let has_session = self.poller.consumer.has_session();
+        let has_session = self.reading.source.consumer.has_session();
         for tp in self.processor.jobs.partitions() {
             let reason = if !has_session {
                 "the group session has expired (session.timeout.ms)"
@@ -180,7 +178,8 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return Duration::MAX;
         }
-        let Poller { sink, consumer, plan, .. } = &mut self.poller;
+        let Reading { sink, source, .. } = &mut self.reading;
+        let consumer = &source.consumer;
         let Sink { printer, shutdown, .. } = &mut **sink;
         let may_start = |tp: &TopicPartition| {
             let is_revoked = self.revocation.as_ref().is_some_and(|it| it.partitions.contains(tp));
@@ -189,7 +188,7 @@ impl Member<'_, '_> {
                 && consumer.has_session()
                 && !shutdown.is_cancelled()
         };
-        let is_at_end = |tp: &TopicPartition| !plan.open().contains(tp);
+        let is_at_end = |tp: &TopicPartition| !source.open().contains(tp);
         match self.processor.start_jobs(printer, &may_start, &is_at_end) {
             Ok(wait) => wait,
             Err(error) => {
@@ -202,15 +201,16 @@ impl Member<'_, '_> {
     /// Passes the progress on to the sink, which commits it.
     fn update_positions(&mut self) {
         for (tp, position) in self.processor.take_positions() {
-            let index = self.poller.sink.stdout.index(&tp);
-            self.poller.sink.stdout.skip_to(index, position);
+            let index = self.reading.sink.stdout.index(&tp);
+            self.reading.sink.stdout.skip_to(index, position);
+            self.reading.source.on_processed(&tp, position);
         }
-        self.poller.membership().finished_count = Some(self.processor.finished_count);
+        self.reading.membership().finished_count = Some(self.processor.finished_count);
     }
 
     /// Returns the result if the run is over. Call it only while no job is running.
     async fn outcome(&mut self) -> Option<anyhow::Result<()>> {
-        let is_done = self.poller.plan.is_done() && self.processor.is_idle();
+        let is_done = self.reading.source.is_done() && self.processor.is_idle();
         let is_count_reached = self.processor.is_count_reached();
         if let Some(Stop { error, .. }) = self.stop.take() {
             // A signal during the last command has not cut the run short.
@@ -221,19 +221,19 @@ impl Member<'_, '_> {
             return Some(Ok(()));
         }
         if is_done {
-            return Some(self.poller.finish_plan().await);
+            return Some(self.reading.finish().await);
         }
-        if self.processor.has_work() && self.poller.consumer.has_session() {
-            self.poller.waits.last_record = Instant::now();
+        if self.processor.has_work() && self.reading.source.consumer.has_session() {
+            self.reading.last_record = Instant::now();
         }
-        let has_timed_out = self.poller.waits.has_timed_out(self.poller.sink.options);
-        if let Err(failure) = self.poller.check_transaction_wait() {
-            return Some(Err(failure.into()));
+        let has_timed_out = self.reading.has_timed_out();
+        if let Err(failure) = self.reading.check_transaction_wait() {
+            return Some(Err(failure));
         }
         if !has_timed_out {
             return None;
         }
-        Some(self.poller.timed_out())
+        Some(self.reading.timed_out())
     }
 
     /// Waits up to `wait` for a job to end or for an event, and handles it.
@@ -248,7 +248,7 @@ impl Member<'_, '_> {
         if self.can_poll && self.revocation.is_none() {
             self.poll(wait).await?;
         } else {
-            self.poller.consumer.keep_alive();
+            self.reading.source.consumer.keep_alive();
             tokio::select! {
                 Some(joined) = self.processor.jobs.join_next() => self.on_job_end(joined),
                 () = tokio::time::sleep(wait) => {}
@@ -256,26 +256,23 @@ impl Member<'_, '_> {
         }
 
         self.update_positions();
-        self.poller.sink.commit_if_due(self.poller.consumer)?;
+        self.reading.sink.commit_if_due(&self.reading.source.consumer)?;
         if self.stop.is_some() {
             return Ok(());
         }
-        if let Some(error) = self.poller.join_error() {
-            return Err(anyhow::Error::from(error).context("cannot join the group"));
-        }
-        self.poller.check_assignment_wait()?;
-        Ok(self.poller.follow_changes().await?)
+        self.reading.check_join()?;
+        self.reading.check_assignment_wait()
     }
 
     fn pause_full_partitions(&mut self) {
-        let full = self.processor.full_partitions(&self.poller.membership().owned);
+        let full = self.processor.full_partitions(&self.reading.membership().owned);
         for tp in full.difference(&self.paused) {
-            self.poller.consumer.pause(tp);
+            self.reading.source.consumer.pause(tp);
         }
         for tp in self.paused.difference(&full) {
             // A partition stays paused at the end of its range.
-            if self.poller.plan.open().contains(tp) {
-                self.poller.consumer.resume(tp);
+            if self.reading.source.open().contains(tp) {
+                self.reading.source.consumer.resume(tp);
             }
         }
         self.paused = full;
@@ -284,83 +281,64 @@ impl Member<'_, '_> {
     async fn poll(&mut self, wait: Duration) -> anyhow::Result<()> {
         let polled = tokio::select! {
             biased;
-            polled = self.poller.consumer.poll(wait) => polled,
+            polled = self.reading.source.next(wait) => polled,
             Some(joined) = self.processor.jobs.join_next() => {
                 self.on_job_end(joined);
                 return Ok(());
             }
         };
         self.can_poll = polled.is_ok();
-        let Some(event) = polled? else {
-            if self.stop.is_none() {
-                let unfinished = self.processor.unfinished();
-                self.poller.check_ends(&unfinished).await;
-                self.poller.report_unreachable();
+        match polled? {
+            Some(event) => self.on_event(event).await?,
+            None if self.stop.is_none() => {
+                self.reading.commit_idle_positions(&self.processor.unfinished());
             }
-            return Ok(());
-        };
-        let restarts_timeout = self.poller.observe(&event);
-        self.is_catching_up |= self.poller.is_catching_up(&event);
-        self.on_event(event).await?;
-        if restarts_timeout {
-            self.poller.waits.last_record = Instant::now();
+            None => {}
         }
         Ok(())
     }
 
-    async fn on_event(&mut self, event: Event) -> anyhow::Result<()> {
-        match event {
-            Event::Records(fetched) => {
-                let tp = fetched.tp().clone();
-                if !self.poller.owns(&tp) {
-                    self.poller.consumer.pause(&tp);
-                    return Ok(());
-                }
-                let is_wanted = self.poller.accept_fetch(&fetched);
-                if !is_wanted {
-                    return Ok(());
-                }
-                let end = self.poller.plan.end(&tp);
-                let is_finished = self.poller.plan.advance(&tp, fetched.next_offset());
-                if is_finished {
-                    self.poller.consumer.pause(&tp);
-                }
-                self.processor.push(fetched, end);
+    async fn on_event(&mut self, event: SourceEvent) -> anyhow::Result<()> {
+        match &event {
+            SourceEvent::Records { fetched, .. } if !self.reading.owns(fetched.tp()) => {
+                self.reading.source.consumer.pause(fetched.tp());
+                return Ok(());
+            }
+            SourceEvent::Records { fetched, .. } => {
+                self.reading.on_fetch(fetched);
+                self.is_catching_up |= self.reading.exclude_catching_up(fetched, Instant::now());
+                self.processor.push(fetched.clone(), self.reading.source.end(fetched.tp()));
+                return Ok(());
             }
             // These partitions stay unowned, so nothing is queued or committed for them.
-            Event::Assigned(_) if self.stop.is_some() => {}
-            Event::Assigned(partitions) => {
-                // The consumer also restarts partitions whose topic has reappeared.
-                self.discard(&partitions, "its partition was assigned again");
-                self.poller.on_assigned(&partitions).await?;
-            }
-            Event::Revoked(partitions) => {
+            SourceEvent::Assigned(_) if self.stop.is_some() => return Ok(()),
+            // The consumer also restarts partitions whose topic has reappeared.
+            SourceEvent::Assigned(all) => self.discard(all, "its partition was assigned again"),
+            SourceEvent::Revoked(partitions) => {
                 for tp in partitions.iter().filter(|tp| self.processor.jobs.is_running(tp)) {
-                    self.poller.sink.out.debug(format!("waiting for {tp} before the rebalance"));
+                    self.reading.sink.out.debug(format!("waiting for {tp} before the rebalance"));
                 }
                 // The group's timer may have started one heartbeat before this member heard of it.
                 let config = self.config();
                 let allowed = config.poll_interval_max.saturating_sub(config.heartbeat_interval);
                 let deadline = Instant::now() + allowed.mul_f64(REBALANCE_SHARE);
-                self.revocation = Some(Revocation { partitions, deadline });
+                self.revocation = Some(Revocation { partitions: partitions.clone(), deadline });
+                return Ok(());
             }
-            Event::Lost(partitions) => {
-                self.discard(&partitions, "its partition was lost");
-                self.poller.on_lost(&partitions);
-            }
-            Event::TopicRecreated(partitions) => {
-                self.discard(&partitions, "its topic was deleted");
-                self.poller.on_recreated(&partitions)?;
-            }
-            Event::Failed { tp, error } => self.poller.fail(&tp, error)?,
+            SourceEvent::Lost(partitions) => self.discard(partitions, "its partition was lost"),
+            SourceEvent::Recreated(partitions) => self.discard(partitions, "its topic was deleted"),
+            SourceEvent::Gap { .. }
+            | SourceEvent::Truncated { .. }
+            | SourceEvent::Failed { .. }
+            | SourceEvent::Added(_) => {}
         }
-        Ok(())
+        self.reading.on_event(event).await
     }
 
     /// Commits, and drops revoked partitions whose commands have ended.
     async fn give_up(&mut self, partitions: BTreeSet<TopicPartition>) -> anyhow::Result<()> {
-        let consumer = &*self.poller.consumer;
-        let Sink { membership: Some(membership), stdout, .. } = &mut *self.poller.sink else {
+        let consumer = &self.reading.source.consumer;
+        let Sink { membership: Some(membership), stdout, .. } = &mut *self.reading.sink else {
             return Ok(());
         };
         let positions = membership.positions(consumer, stdout)?;
@@ -370,8 +348,8 @@ impl Member<'_, '_> {
             () = session_end(consumer) => None,
         };
         self.discard(&partitions, "its partition was revoked");
-        self.poller.complete_revocation(partitions);
-        let membership = self.poller.membership();
+        self.reading.release(&partitions);
+        let membership = self.reading.membership();
         match committed.transpose()? {
             Some(retriable_error) => {
                 membership.report_rebalance_commit(retriable_error, self.processor.finished_count)
@@ -386,12 +364,12 @@ impl Member<'_, '_> {
         for tp in partitions {
             let had_records = self.processor.discard(tp, reason);
             if had_records {
-                self.poller.plan.reopen(tp);
+                self.reading.source.reopen(tp);
             }
-            self.poller.forget(tp);
+            self.reading.forget(tp, false);
             let was_paused = self.paused.remove(tp);
             if was_paused {
-                self.poller.consumer.resume(tp);
+                self.reading.source.consumer.resume(tp);
             }
         }
     }

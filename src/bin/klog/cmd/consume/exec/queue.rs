@@ -14,9 +14,9 @@ use std::time::Instant;
 
 use klog::client::{ClientError, Compression, Fetched};
 use klog::internal::tools::read::OwnedRecord;
+use klog::internal::tools::read::source::read_up_to;
 use klog::types::Offset;
 
-use crate::cmd::consume::plan::read_up_to;
 use crate::cmd::consume::printer::Printer;
 
 /// A batch ends once its records and their formatted input take this much memory.

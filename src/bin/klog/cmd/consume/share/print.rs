@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use klog::client::{AcknowledgeType, ShareDelivery, ShareRecords};
+use klog::internal::tools::read::source::POLL_TIMEOUT;
 use klog::types::{Offset, TopicPartition};
 
 use super::format::{Formatted, format_record};
@@ -18,7 +19,6 @@ use crate::cmd::consume::processed::{Processed, RunEnd, wait_for_reader};
 use crate::cmd::consume::stdout::{
     FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE, keep_lowest,
 };
-use crate::cmd::consume::timeouts::POLL_TIMEOUT;
 use crate::error::{Code, Failure};
 
 /// The most records that are acquired at a time. It is the Java consumer's default.

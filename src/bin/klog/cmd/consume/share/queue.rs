@@ -1,7 +1,6 @@
 //! Polls the share consumer and decides when the run ends.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -10,6 +9,7 @@ use klog::client::{
     ShareRecords,
 };
 use klog::internal::tools::CancellationToken;
+use klog::internal::tools::log_end::{Hidden, Wait};
 use klog::internal::tools::offsets::{NO_LEADER_TIMEOUT, Watermarks};
 use klog::internal::tools::{Reporter as _, Side};
 use klog::types::{Offset, TopicName, TopicPartition};
@@ -19,7 +19,6 @@ use super::{reset, start};
 use crate::cmd::consume::options::Options;
 use crate::cmd::consume::replay::{list_offsets, not_moved_back};
 use crate::cmd::consume::stdout::keep_lowest;
-use crate::cmd::consume::transactions;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
 use crate::output::report::count_of;
@@ -50,6 +49,7 @@ pub struct Queue<'a> {
     /// When the consumer first had nothing to do after its last records.
     idle_since: Option<Instant>,
     next_lag_check: Instant,
+    transaction_wait: Wait,
     failing_since: Option<Instant>,
 }
 
@@ -83,6 +83,7 @@ impl<'a> Queue<'a> {
             last_activity: Instant::now(),
             idle_since: None,
             next_lag_check: Instant::now(),
+            transaction_wait: Wait::new(options.transaction_timeout()),
             failing_since: None,
         }
     }
@@ -196,14 +197,11 @@ impl<'a> Queue<'a> {
             match remaining.unwrap_or(Ok(Remaining::Records)) {
                 Ok(Remaining::Nothing) => self.is_finished = true,
                 Ok(Remaining::Records) => {}
-                Ok(Remaining::HeldBack(tp, offsets)) => {
-                    let waited = self.last_activity.elapsed();
-                    transactions::check_wait(
-                        &tp,
-                        &offsets,
-                        waited,
-                        self.options.timeout,
-                        self.out,
+                Ok(Remaining::HeldBack(hidden)) => {
+                    self.transaction_wait.check(
+                        &hidden,
+                        self.last_activity.elapsed(),
+                        &self.out,
                     )?;
                 }
                 Err(cause) if cause.is_retriable() => error = Some(cause),
@@ -323,9 +321,11 @@ impl<'a> Queue<'a> {
 
         let stable =
             Watermarks::fetch(&self.client.admin(), &open, Isolation::ReadCommitted).await?;
-        for (tp, held) in transactions::held_back(&stable, ends.end_offsets()) {
-            if offsets.get(&tp).and_then(|offset| offset.start) >= Some(held.start) {
-                return Ok(Remaining::HeldBack(tp, held));
+        for (tp, wanted) in ends.end_offsets() {
+            let Some((_, end)) = stable.of(&tp) else { continue };
+            if end < wanted && offsets.get(&tp).and_then(|offset| offset.start) >= Some(end) {
+                let hidden = Hidden { tp, end, wanted, is_behind_transaction: true };
+                return Ok(Remaining::HeldBack(hidden));
             }
         }
         Ok(Remaining::Records)
@@ -337,5 +337,5 @@ enum Remaining {
     Nothing,
     Records,
     /// The group has reached these offsets, which an open transaction holds back.
-    HeldBack(TopicPartition, Range<Offset>),
+    HeldBack(Hidden),
 }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use klog::client::{Admin, ClientError, ErrorCode};
+use klog::internal::tools::read::source::POLL_TIMEOUT;
 use klog::types::{Offset, TopicPartition};
-
-use crate::cmd::consume::timeouts::POLL_TIMEOUT;
 
 /// How long a reset waits for other members, which may be stopping for the same reason.
 const MEMBERS_WAIT: Duration = Duration::from_secs(5);

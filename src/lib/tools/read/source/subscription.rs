@@ -1,12 +1,14 @@
 //! The topics to consume, by name or by pattern.
 
-use klog::client::{Cluster, TopicInfo};
-use klog::types::TopicName;
 use regex::Regex;
+
+use crate::client::{Cluster, TopicInfo};
+use crate::types::TopicName;
 
 /// The topics to consume.
 #[derive(Clone, Debug)]
 pub enum Subscription {
+    /// These topics.
     Named(Vec<TopicName>),
     /// The non-internal topics whose whole name matches one of these patterns. Each has its source
     /// text.

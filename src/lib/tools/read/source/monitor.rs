@@ -1,0 +1,121 @@
+//! Reports the outages of a source that has no end, and publishes how far a source has come.
+//!
+//! A source with an end fails instead, once a partition has had no leader for too long.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use super::Source;
+use crate::client::{ClientError, Fetched};
+use crate::tools::{Side, Status};
+use crate::types::{CollectMap as _, Offset, TopicPartition};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// A partition or a coordinator is briefly unavailable whenever its leader changes.
+const FAILING_MAX: Duration = Duration::from_secs(3);
+/// The number of partitions that a notice names.
+const NAMES_MAX: usize = 5;
+
+#[derive(Default)]
+pub(super) struct Monitor {
+    next_check: Option<Instant>,
+    /// Since when each partition has waited for its leader.
+    waiting: BTreeMap<TopicPartition, Instant>,
+    /// Whether the source updates the reporter's [`Status`].
+    is_published: bool,
+    /// Whether the caller reports the positions, because it queues records.
+    has_queue: bool,
+}
+
+impl<'a> Source<'a> {
+    /// Makes this the source whose records and positions the reporter's [`Status`] shows. The
+    /// records of an event count as processed at the next call of [`Source::next`], unless the
+    /// caller `has_queue` and calls [`Source::on_processed`].
+    pub fn publish(&mut self, has_queue: bool) {
+        self.monitor.is_published = true;
+        self.monitor.has_queue = has_queue;
+        if let Some(status) = self.status() {
+            status.reading().client = Some(self.consumer.client().clone());
+        }
+    }
+
+    /// Records that the queued records before `offset` are processed.
+    pub fn on_processed(&self, tp: &TopicPartition, offset: Offset) {
+        if let Some(status) = self.status() {
+            status.reading().positions.insert(tp.clone(), offset);
+        }
+    }
+
+    pub(super) fn count(&self, fetched: &Fetched) {
+        let Some(status) = self.status() else { return };
+        status.records_in.add(fetched.records_count());
+        status.bytes_in.add(fetched.bytes_len() as u64);
+        // The caller may block on these records before the first check.
+        status.reading().positions.entry(fetched.tp().clone()).or_insert(fetched.from_offset());
+    }
+
+    pub(super) fn monitor(&mut self) {
+        let now = Instant::now();
+        if self.monitor.next_check.is_some_and(|at| now < at) {
+            return;
+        }
+        self.monitor.next_check = Some(now + CHECK_INTERVAL);
+        self.publish_positions();
+        if !self.has_end() {
+            self.report_outage(now);
+        }
+    }
+
+    fn status(&self) -> Option<&'a Status> {
+        self.reporter.status().filter(|_| self.monitor.is_published)
+    }
+
+    fn publish_positions(&self) {
+        let Some(status) = self.status() else { return };
+        let positions = &mut status.reading().positions;
+        positions.retain(|tp, _| self.open.contains(tp) || self.finished.contains(tp));
+        for tp in self.open.iter().chain(&self.finished) {
+            let is_queued = self.monitor.has_queue && positions.contains_key(tp);
+            if let Some(position) = self.position(tp).filter(|_| !is_queued) {
+                positions.insert(tp.clone(), position);
+            }
+        }
+    }
+
+    fn report_outage(&mut self, now: Instant) {
+        let consumer = &self.consumer;
+        let waiting = self.open.iter().filter(|tp| consumer.waits_for_leader(tp));
+        let since = |tp: &TopicPartition| self.monitor.waiting.get(tp).copied().unwrap_or(now);
+        self.monitor.waiting = waiting.map(|tp| (tp.clone(), since(tp))).collect_map();
+        if let Some(error) = consumer.unreachable() {
+            return self.reporter.outage(Side::Source, &error, "waiting for a broker");
+        }
+
+        let stalled = self.monitor.waiting.iter().filter(|(_, since)| now - **since >= FAILING_MAX);
+        let stalled = Vec::from_iter(stalled.map(|(tp, _)| tp));
+        if let Some(&first) = stalled.first() {
+            let error = consumer.fetch_error(first);
+            let error = error.unwrap_or_else(|| ClientError::NoLeader { tp: first.clone() });
+            return self.reporter.outage(Side::Source, &error, &retrying(&stalled));
+        }
+
+        // The response to a consumer that is catching up may be large, and slow for that reason.
+        let is_behind = |tp| consumer.position(tp) < consumer.cached_end_offset(tp);
+        let unanswered = consumer.unanswered_fetch(FAILING_MAX);
+        let unanswered = unanswered.filter(|_| !self.open.iter().any(is_behind));
+        let coordinator = consumer.coordinator_error().filter(|(age, _)| *age >= FAILING_MAX);
+        match unanswered.or(coordinator.map(|(_, error)| error)) {
+            Some(error) => self.reporter.outage(Side::Source, &error, "retrying"),
+            None if self.monitor.waiting.is_empty() => self.reporter.recovered(Side::Source),
+            None => {}
+        }
+    }
+}
+
+fn retrying(partitions: &[&TopicPartition]) -> String {
+    let names = Vec::from_iter(partitions.iter().take(NAMES_MAX).map(ToString::to_string));
+    match partitions.len() - names.len() {
+        0 => format!("retrying {}", names.join(", ")),
+        more => format!("retrying {} and {more} more", names.join(", ")),
+    }
+}
