@@ -6,4 +6,5 @@ pub(crate) mod dial;
 pub(crate) mod http_client;
 #[cfg(feature = "registry")]
 pub(crate) mod http_server;
+pub(crate) mod monitor;
 pub(crate) mod socks;

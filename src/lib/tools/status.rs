@@ -25,7 +25,7 @@ pub struct Status {
     pub bad_records: Metric,
     /// The records in the source that have not been read yet.
     pub lag_records: Metric,
-    /// The age of the last record that was read while the source has more, or else 0.
+    /// The age of the oldest of them, or 0 if there is none.
     pub lag_ms: Metric,
     /// The time of the last commit in milliseconds since 1970, or 0 before the first.
     pub committed_at_ms: Metric,
@@ -38,6 +38,8 @@ pub struct Status {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reading {
     pub client: Option<Client>,
+    /// The share group whose start offsets are the positions.
+    pub share_group: Option<String>,
     /// The first offset of each partition that is not processed yet.
     pub positions: BTreeMap<TopicPartition, Offset>,
 }
@@ -68,6 +70,13 @@ impl Status {
     /// Records that progress was committed just now.
     pub fn on_commit(&self) {
         self.committed_at_ms.set(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+    }
+
+    /// Records that the tool reads as a member of this share group.
+    pub fn on_share_group(&self, client: &Client, group: &str) {
+        let mut reading = self.reading();
+        reading.client = Some(client.clone());
+        reading.share_group = Some(group.to_owned());
     }
 
     /// Returns the notice of the outage that lasts on this side, if there is one.

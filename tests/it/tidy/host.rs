@@ -9,6 +9,7 @@ const SIMULATED: &[&str] = &[
     "security::tls",
     "net",
     "net::accept",
+    "net::monitor",
     "client",
     "broker::peer",
     "broker::log",

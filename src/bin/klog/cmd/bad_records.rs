@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use klog::internal::tools::read::pipeline::{Problem, ProblemKind};
 
-use crate::output::Output;
 use crate::output::report::count_of;
+use crate::output::{Output, STATUS};
 
 const KINDS: [ProblemKind; 5] = [
     ProblemKind::Skipped,
@@ -40,6 +40,7 @@ impl ProblemCounts {
             else {
                 continue;
             };
+            STATUS.bad_records.add(u64::from(kind == ProblemKind::Skipped));
             let earlier_count = count.fetch_add(1, Ordering::Relaxed);
             if earlier_count == 0 {
                 self.out.warn(format!("{message}; {}", consequence(kind)));

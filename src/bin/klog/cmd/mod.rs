@@ -23,6 +23,7 @@ mod schema;
 mod screen;
 mod serializer;
 mod serve;
+mod service;
 mod top;
 mod topic;
 mod txn;

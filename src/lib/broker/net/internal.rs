@@ -16,7 +16,7 @@ use crate::net::accept::AcceptLoop;
 use crate::os::Acceptor;
 
 use super::connection::{self, Caller};
-use super::pending::PendingConnections;
+use crate::net::accept::pending::PendingConnections;
 
 /// The time that a caller has to authenticate.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,5 +5,4 @@ pub mod connection;
 pub mod http;
 pub mod internal;
 
-mod pending;
 mod revocation;

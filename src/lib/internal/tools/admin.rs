@@ -82,3 +82,7 @@ pub mod wait {
         GroupWait, Shortfall, TopicWait, matched_topics, missing_members, poll,
     };
 }
+
+pub mod service {
+    pub use crate::tools::admin::service::server;
+}

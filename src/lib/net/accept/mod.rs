@@ -3,6 +3,8 @@
 //! The broker's client listeners have their own, in `broker/net/accept.rs`, because they share
 //! limits that can change, and stop listening while the node is isolated.
 
+pub mod pending;
+
 use std::net::SocketAddr;
 
 use futures_util::future::BoxFuture;

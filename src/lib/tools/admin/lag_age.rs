@@ -71,6 +71,22 @@ impl LagAges {
         self.now_ms = now_ms();
     }
 
+    /// Returns the age of the oldest first record of the ranges, in milliseconds.
+    pub(super) async fn oldest(&mut self, client: &Client, mut unread: Ranges) -> u64 {
+        self.found.retain(|(tp, start), _| unread.get(tp).is_some_and(|it| it.start == *start));
+        self.found.retain(|_, found| *found != FirstUnread::Nothing);
+        unread.retain(|tp, range| !self.found.contains_key(&(tp.clone(), range.start)));
+        if !unread.is_empty() {
+            let _ =
+                tokio::time::timeout(READ_TIMEOUT, Box::pin(self.read(client, vec![unread]))).await;
+        }
+        let age = |found: &FirstUnread| match found {
+            FirstUnread::WrittenAt(ms) => now_ms().saturating_sub(*ms).max(0).unsigned_abs(),
+            FirstUnread::Nothing | FirstUnread::Unknown => 0,
+        };
+        self.found.values().map(age).max().unwrap_or(0)
+    }
+
     /// Returns the age of the lag in one partition, in milliseconds. It is zero if no record is
     /// unread.
     pub fn of(&self, tp: &TopicPartition, committed: Offset, lags: &LagSnapshot) -> Option<u64> {

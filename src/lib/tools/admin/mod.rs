@@ -12,6 +12,7 @@ pub mod owned_topics;
 pub mod reassignment;
 pub mod reset;
 pub mod retention;
+pub mod service;
 pub mod state_topics;
 pub mod topic_config;
 pub mod users;

@@ -6,6 +6,7 @@ use klog::internal::records::escape::unescape;
 
 use crate::args::{self, Partitions};
 use crate::cmd::pipeline::PipelineArgs;
+use crate::cmd::service::ServiceArgs;
 
 #[derive(clap::Args)]
 pub struct ConsumeArgs {
@@ -198,6 +199,8 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     #[arg(hide_short_help = true)]
     pub timeout: Option<Duration>,
+    #[command(flatten)]
+    pub service: ServiceArgs,
 }
 
 /// A delimiter with its escape sequences resolved. The alias keeps clap from treating it as a list

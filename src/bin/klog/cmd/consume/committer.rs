@@ -19,7 +19,7 @@ use klog::types::{Offset, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-use crate::output::Output;
+use crate::output::{Output, STATUS};
 
 type Positions = BTreeMap<TopicPartition, Offset>;
 
@@ -198,6 +198,7 @@ impl Committer {
             match (result, offsets.get(&tp)) {
                 (Ok(()), Some(offset)) => {
                     self.committed.insert(tp, *offset);
+                    STATUS.on_commit();
                 }
                 (Ok(()), None) => {}
                 (Err(error), _) => retriable = self.handle_error(error)?.or(retriable),

@@ -12,7 +12,7 @@ use super::merge::Merge;
 use super::reading::Reading;
 use super::sink::{Interrupted, Sink};
 use super::stdout::FlushUntil;
-use crate::output::{self, Unit};
+use crate::output::{self, STATUS, Unit};
 
 /// The state of the loop. `emit.rs` prints its records.
 pub struct Poller<'p, 'a> {
@@ -31,6 +31,7 @@ pub async fn run<'a>(
     if !plan.has_end() || !output::is_stdout_redirected() || sink.is_search() {
         progress.clear();
     }
+    source.publish(false);
     let merge = sink.options.merges_by_time.then(Merge::default);
     let mut poller = Poller { reading: Reading::start(sink, source, plan).await?, merge };
     let result = poller.run(&mut |printed| progress.set(printed)).await;
@@ -66,6 +67,8 @@ impl Poller<'_, '_> {
             if reading.sink.printer.printed > before {
                 reading.last_record = Instant::now();
                 on_progress(reading.sink.printer.printed);
+                STATUS.records_out.set(reading.sink.printer.printed);
+                STATUS.bytes_out.set(reading.sink.stdout.total_len());
             } else if reading.sink.stdout.is_reader_closed() {
                 // Do not wait for a write to fail, because there may be no more records.
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());

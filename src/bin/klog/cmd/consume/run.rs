@@ -34,7 +34,19 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(exec) = mode.exec() {
         exec.adapt(&mut options);
     }
-    if let Mode::Share(share, _) = &mode {
+    // Someone who tails a topic needs no log.
+    let is_worker = runner.is_some() && options.range.to.is_none() && options.count.is_none();
+    let activity = format!("consuming {}", options.topics.join(", "));
+    args.service.run(is_worker, &activity, ctx.out, || consume(&mode, runner, options, ctx))
+}
+
+fn consume(
+    mode: &Mode,
+    runner: Option<Runner<'_>>,
+    mut options: Options,
+    ctx: &Context,
+) -> anyhow::Result<()> {
+    if let Mode::Share(share, _) = mode {
         share::ShareOptions::adapt(&mut options);
         return share::run(share, runner.as_ref(), &options, ctx);
     }
@@ -43,7 +55,7 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(topic) = dead_letter {
         DeadLetters::check_topic(topic, &options.subscription)?;
     }
-    let session = connect(&options, &mode, dead_letter.is_some(), ctx)?;
+    let session = connect(&options, mode, dead_letter.is_some(), ctx)?;
     if let [topic] = &options.topics[..]
         && let Some(partition) = narrow(&mut options.pipeline, &session, topic)?
     {
@@ -61,11 +73,11 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(backlog) if options.topics.is_empty() => backlog.topics(&session)?,
         Some(_) | None => selection::topics(&session, &options, mode.group().is_some())?,
     };
-    if let Mode::Tail(count) = mode {
+    if let Mode::Tail(count) = *mode {
         return tail(&session, &options, &topics, count);
     }
 
-    let plan = plan(&session, &options, &mode, &topics, backlog.as_ref())?;
+    let plan = plan(&session, &options, mode, &topics, backlog.as_ref())?;
     let is_incomplete = !plan.errors.is_empty();
     for error in &plan.errors {
         ctx.out.error(&error::from_client(error, error.to_string()));
@@ -73,7 +85,7 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     if options.count == Some(0) || plan.is_empty() {
         return if is_incomplete { Err(SilentExit(FAILED).into()) } else { Ok(()) };
     }
-    let sink = Sink::open(&session, &options, &mode, plan.total, is_incomplete)?;
+    let sink = Sink::open(&session, &options, mode, plan.total, is_incomplete)?;
     drive(&session, sink, async |sink, source| {
         if matches!(mode, Mode::LastPerKey) {
             return last_per_key::run(sink, source, &plan).await;

@@ -6,7 +6,7 @@
 //! once.
 
 use std::collections::BTreeSet;
-use std::fmt::{Display, Write};
+use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -16,11 +16,12 @@ use crate::broker::coordinator::group::Groups;
 use crate::broker::log::{Log, RepairStage};
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
+use crate::net::monitor::{Page, Samples, escaped};
 use crate::protocol::api::ApiKey;
 use crate::types::TopicPartition;
 
 /// Renders all metrics of a node.
-pub fn page(node: &Arc<Node>) -> String {
+pub fn page(node: &Arc<Node>) -> Page {
     let mut page = Page::default();
     cluster(node, &mut page);
     partitions(node, &mut page);
@@ -31,50 +32,13 @@ pub fn page(node: &Arc<Node>) -> String {
     if let Some(metrics) = &node.request_metrics {
         requests(metrics, &mut page);
     }
-    process(&mut page);
-    page.0
-}
-
-/// A page in the Prometheus text format.
-#[derive(Default)]
-struct Page(String);
-
-/// The values of one metric, each with its labels.
-type Samples = Vec<(String, f64)>;
-
-impl Page {
-    /// Adds a metric of type `kind`, which is `gauge` or `counter`. A metric without samples is
-    /// omitted.
-    fn add(&mut self, name: &str, kind: &str, help: &str, samples: Samples) {
-        if samples.is_empty() {
-            return;
-        }
-        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
-        for (labels, value) in samples {
-            self.sample(name, &labels, value);
-        }
-    }
-
-    fn sample(&mut self, name: &str, labels: &str, value: impl Display) {
-        let _ = match labels {
-            "" => writeln!(self.0, "{name} {value}"),
-            labels => writeln!(self.0, "{name}{{{labels}}} {value}"),
-        };
-    }
-
-    fn gauge(&mut self, name: &str, help: &str, value: f64) {
-        self.add(name, "gauge", help, vec![(String::new(), value)]);
-    }
+    page.add_process();
+    page
 }
 
 /// Formats the labels of a partition. Topic names need no escaping.
 fn partition_labels(tp: &TopicPartition) -> String {
     format!("topic=\"{}\",partition=\"{}\"", tp.topic, tp.partition)
-}
-
-/// Escapes a label value.
-fn escaped(text: &str) -> String {
-    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 fn cluster(node: &Node, page: &mut Page) {
@@ -450,55 +414,5 @@ fn requests(metrics: &RequestMetrics, page: &mut Page) {
             requests.total_us.load(Ordering::Relaxed) as f64 / 1e6,
         );
         page.sample(&format!("{NAME}_count"), &labels, total);
-    }
-}
-
-/// Adds the process metrics.
-fn process(page: &mut Page) {
-    page.add(
-        "klog_build_info",
-        "gauge",
-        "The running klog version.",
-        vec![(format!("version=\"{}\"", env!("CARGO_PKG_VERSION")), 1.0)],
-    );
-
-    let memory = crate::os::sys::memory_use(None).unwrap_or_default();
-    for (name, help, value) in [
-        (
-            "process_resident_memory_bytes",
-            "Resident memory in bytes, including mapped log files.",
-            memory.resident_bytes,
-        ),
-        (
-            "klog_process_private_memory_bytes",
-            "Resident anonymous memory in bytes.",
-            memory.private_bytes,
-        ),
-        (
-            "process_open_fds",
-            "Number of open file descriptors.",
-            crate::os::sys::descriptors_count().map(|count| count as u64),
-        ),
-    ] {
-        if let Some(value) = value {
-            page.gauge(name, help, value as f64);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn labels_are_escaped() {
-        let mut page = Page::default();
-        page.add(
-            "m",
-            "gauge",
-            "Help.",
-            vec![(format!("g=\"{}\"", escaped("a\"b\\c\nd")), 1.5), (String::new(), 3.0)],
-        );
-        assert_eq!(page.0, "# HELP m Help.\n# TYPE m gauge\nm{g=\"a\\\"b\\\\c\\nd\"} 1.5\nm 3\n");
     }
 }

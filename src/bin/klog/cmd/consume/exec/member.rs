@@ -62,6 +62,7 @@ pub async fn run<'a>(
     plan: Plan,
     processor: Processor<'_>,
 ) -> anyhow::Result<()> {
+    source.publish(true);
     source.consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
     let mut member = Member {
         reading: Reading::start(sink, source, plan).await?,

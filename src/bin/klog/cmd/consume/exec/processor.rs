@@ -16,8 +16,8 @@ use super::queue::PartitionQueue;
 use super::runner::{Outcome, Runner};
 use crate::cmd::consume::printer::Printer;
 use crate::error::{Code, Failure};
-use crate::output::Output;
 use crate::output::report::count_of;
+use crate::output::{Output, STATUS};
 
 /// A partition is not fetched while this many bytes wait behind its batch.
 pub const BACKLOG_BYTES_MAX: usize = 1 << 20;
@@ -286,7 +286,7 @@ impl<'a> Processor<'a> {
         let Some((tp, result)) = self.jobs.finish(joined)? else { return Ok(()) };
         let Some(partition) = self.partitions.get_mut(&tp) else { return Ok(()) };
         let records = partition.describe(&tp);
-        match result {
+        let counter = match result {
             JobResult::Command(outcome) => {
                 let outcome = outcome.context("cannot run the command of --exec")?;
                 let ending = outcome.ending;
@@ -307,6 +307,7 @@ impl<'a> Processor<'a> {
                     return Ok(());
                 }
                 self.dead_letters_in_a_row = 0;
+                &STATUS.records_out
             }
             JobResult::DeadLetter(written) => {
                 written.with_context(|| {
@@ -314,9 +315,12 @@ impl<'a> Processor<'a> {
                 })?;
                 self.dead_letters_count += 1;
                 self.out.warn(format!("wrote a dead letter for {records}"));
+                &STATUS.bad_records
             }
-        }
-        self.finished_count += partition.advance() as u64;
+        };
+        let count = partition.advance() as u64;
+        counter.add(count);
+        self.finished_count += count;
         Ok(())
     }
 

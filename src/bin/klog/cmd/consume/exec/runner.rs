@@ -25,7 +25,7 @@ use super::process_tree::ProcessTree;
 use super::relay::{Relay, Stream};
 use super::shell::{NO_SHELL, Shell};
 use crate::error::{Code, Failure};
-use crate::output::Output;
+use crate::output::{Output, STATUS};
 
 /// A command is reported after this time or half of its limit, and again whenever its time has
 /// doubled.
@@ -127,6 +127,7 @@ impl<'a> Runner<'a> {
         let monitor =
             Monitor { children, tree, records, limit: self.options.timeout, out: self.out };
         let input = invocation.input.clone();
+        STATUS.bytes_out.add(input.len() as u64);
         let has_pipeline = self.shell != Shell::PLAIN;
         let outcome = async move {
             let (exit_sender, exited) = watch::channel(());

@@ -20,8 +20,8 @@ use crate::cmd::consume::options::Options;
 use crate::cmd::consume::replay::{list_offsets, not_moved_back};
 use crate::cmd::consume::stdout::keep_lowest;
 use crate::error::{self, Code, Failure};
-use crate::output::Output;
 use crate::output::report::count_of;
+use crate::output::{Output, STATUS};
 
 pub const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Errors that last for less than this, as in a leader change, are not reported.
@@ -68,6 +68,7 @@ impl<'a> Queue<'a> {
         shutdown: CancellationToken,
         out: Output,
     ) -> Queue<'a> {
+        STATUS.on_share_group(client, group.name);
         Queue {
             consumer,
             last_deliveries: Vec::new(),
@@ -122,6 +123,10 @@ impl<'a> Queue<'a> {
 
     pub fn acknowledge(&mut self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
         self.consumer.acknowledge(deliveries, outcome);
+        if outcome == AcknowledgeType::Accept && !deliveries.is_empty() {
+            STATUS.records_out.add(deliveries.len() as u64);
+            STATUS.on_commit();
+        }
         if outcome != AcknowledgeType::Release {
             self.last_deliveries.retain(|(_, last)| !deliveries.contains(last));
         }
@@ -152,6 +157,8 @@ impl<'a> Queue<'a> {
     ) -> Result<Option<ShareRecords>, ClientError> {
         match self.consumer.poll(records_max, wait).await? {
             Some(ShareEvent::Records(records)) => {
+                STATUS.records_in.add(records.deliveries().len() as u64);
+                STATUS.bytes_in.add(records.fetched().bytes_len() as u64);
                 for &delivery in records.deliveries() {
                     if self.deliveries_left(delivery) == Some(0) {
                         self.last_deliveries.push((records.fetched().tp().clone(), delivery));

@@ -1,0 +1,211 @@
+//! Serves the metrics and the health of a tool that is left running.
+//!
+//! A tool that is stuck cannot measure its own lag. So a thread compares the positions in its
+//! [`Status`] with the ends of the logs.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::TcpListener;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures_util::future::BoxFuture;
+
+use super::lag_age::LagAges;
+use crate::client::{Client, OffsetSpec};
+use crate::net::monitor::{self, Monitored, Page};
+use crate::os::Acceptor;
+use crate::tools::read::source::Ranges;
+use crate::tools::status::Reading;
+use crate::tools::{Side, Status};
+use crate::types::{Offset, TopicPartition};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A tool that has work and finishes none of it for this long is stalled.
+const STALLED_AFTER: Duration = Duration::from_secs(60);
+
+struct Service {
+    status: &'static Status,
+    stall: Mutex<StallDetector>,
+}
+
+/// Tells a stalled tool from an idle one.
+#[derive(Default)]
+struct StallDetector {
+    progress: Progress,
+    /// Since when there has been work, but no progress.
+    since: Option<Instant>,
+}
+
+/// The number of finished records, and the positions.
+type Progress = (u64, BTreeMap<TopicPartition, Offset>);
+
+/// Returns the server of `/metrics` and `/health`, which never returns and needs its own thread.
+pub fn server(listener: TcpListener, status: &'static Status) -> io::Result<impl FnOnce() + Send> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let acceptor = {
+        let _guard = runtime.enter();
+        Acceptor::new(listener, None)?
+    };
+    let service = Arc::new(Service { status, stall: Mutex::default() });
+    Ok(move || {
+        runtime.spawn(monitor::serve(acceptor, service.clone()));
+        runtime.block_on(Box::pin(service.sample()));
+    })
+}
+
+impl Service {
+    async fn sample(&self) {
+        let status = self.status;
+        let mut ages = LagAges::default();
+        loop {
+            let mut reading = status.reading().clone();
+            if let Some(client) = reading.client.take() {
+                let measuring = self.measure_lag(&client, &mut reading, &mut ages);
+                // During an outage, the last values stay.
+                let _ = tokio::time::timeout(SAMPLE_TIMEOUT, Box::pin(measuring)).await;
+            }
+            let progress = (status.records_out.get() + status.bad_records.get(), reading.positions);
+            let has_work = status.lag_records.get() > 0;
+            let stall = &self.stall;
+            stall.lock().unwrap_or_else(PoisonError::into_inner).add(
+                progress,
+                has_work,
+                Instant::now(),
+            );
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    async fn measure_lag(
+        &self,
+        client: &Client,
+        reading: &mut Reading,
+        ages: &mut LagAges,
+    ) -> Option<()> {
+        let admin = client.admin();
+        let mut known_lags = BTreeMap::new();
+        if let Some(group) = &reading.share_group {
+            for (tp, offset) in admin.share_group_offsets(group).await.ok()? {
+                known_lags.extend(offset.lag.map(|lag| (tp.clone(), lag)));
+                reading.positions.extend(offset.start.map(|start| (tp, start)));
+            }
+        }
+        let request = reading.positions.keys().map(|tp| (tp.clone(), OffsetSpec::Latest));
+        let isolation = client.config().consumer.isolation;
+        let ends = admin.list_offsets(&Vec::from_iter(request), isolation).await.ok()?;
+
+        let mut unread = Ranges::new();
+        let mut lag = 0;
+        for (tp, listed) in ends {
+            let start = reading.positions.get(&tp).copied();
+            let Some((start, end)) = start.zip(listed.ok().and_then(|it| it.offset)) else {
+                continue;
+            };
+            if start < end {
+                lag += known_lags.get(&tp).copied().unwrap_or((end - start).get());
+                unread.insert(tp, start..end);
+            }
+        }
+        self.status.lag_records.set(lag.unsigned_abs());
+        self.status.lag_ms.set(ages.oldest(client, unread).await);
+        Some(())
+    }
+
+    /// Returns why the tool makes no progress.
+    fn problem(&self) -> Option<String> {
+        let outage = self.status.outage(Side::Source).or_else(|| self.status.outage(Side::Target));
+        let stalled =
+            self.stall.lock().unwrap_or_else(PoisonError::into_inner).stalled_for(Instant::now());
+        outage.or(stalled.map(|time| {
+            format!("stalled: records are waiting, and none was finished for {} s", time.as_secs())
+        }))
+    }
+
+    fn page(&self) -> Page {
+        let status = self.status;
+        let mut page = Page::default();
+        for (name, help, counter) in [
+            ("records_in", "Records that were read.", &status.records_in),
+            ("bytes_in", "Bytes that were read.", &status.bytes_in),
+            ("records_out", "Records that were written or processed.", &status.records_out),
+            ("bytes_out", "Bytes that were written or processed.", &status.bytes_out),
+            ("bad_records", "Records that were skipped or set aside.", &status.bad_records),
+        ] {
+            let samples = vec![(String::new(), counter.get() as f64)];
+            page.add(&format!("klog_job_{name}_total"), "counter", help, samples);
+        }
+        let seconds = |ms: u64| ms as f64 / 1000.0;
+        for (name, help, value) in [
+            ("lag_records", "Records that wait in the source.", status.lag_records.get() as f64),
+            ("lag_seconds", "Age of the oldest waiting record.", seconds(status.lag_ms.get())),
+            (
+                "last_commit_timestamp_seconds",
+                "Time of the last commit, or 0 before the first.",
+                seconds(status.committed_at_ms.get()),
+            ),
+            ("healthy", "1 if /health succeeds, otherwise 0.", f64::from(self.problem().is_none())),
+        ] {
+            page.gauge(&format!("klog_job_{name}"), help, value);
+        }
+        page.add_process();
+        page
+    }
+}
+
+impl Monitored for Service {
+    fn checks(&self) -> &'static [&'static str] {
+        &["/health", "/healthz"]
+    }
+
+    fn check(&self, _: &str) -> Option<String> {
+        self.problem()
+    }
+
+    fn metrics(&self) -> BoxFuture<'_, Option<Page>> {
+        Box::pin(std::future::ready(Some(self.page())))
+    }
+}
+
+impl StallDetector {
+    fn add(&mut self, progress: Progress, has_work: bool, now: Instant) {
+        if !has_work || progress != self.progress {
+            self.since = None;
+        }
+        if has_work {
+            self.since.get_or_insert(now);
+        }
+        self.progress = progress;
+    }
+
+    fn stalled_for(&self, now: Instant) -> Option<Duration> {
+        self.since.map(|since| now - since).filter(|time| *time >= STALLED_AFTER)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_work_without_progress_is_a_stall() {
+        let start = Instant::now();
+        let mut detector = StallDetector::default();
+        // Each row has the time in seconds, the finished records, and whether records wait.
+        for (second, finished, has_work, is_stalled) in [
+            (0, 0, false, false),
+            (1000, 0, false, false),
+            (1002, 0, true, false),
+            (1061, 0, true, false),
+            (1062, 0, true, true),
+            (1064, 1, true, false),
+            (1124, 1, true, true),
+            (1126, 1, false, false),
+        ] {
+            let now = start + Duration::from_secs(second);
+            detector.add((finished, BTreeMap::new()), has_work, now);
+            assert_eq!(detector.stalled_for(now).is_some(), is_stalled, "after {second} s");
+        }
+    }
+}
