@@ -5,6 +5,7 @@ use std::process::Command;
 
 use crate::support::Node;
 use crate::support::cli::{ok, ok_words, run_words};
+use crate::support::console::Console;
 use crate::support::terminal::Terminal;
 use crate::support::transcript::check_against;
 
@@ -206,6 +207,26 @@ fn dump_is_not_restored_where_its_id_is_another_schema() {
             ok_words(&node, &(restore + if is_same { "" } else { " --allow-loss" }), &dump);
             assert_eq!(ok_words(&node, &format!("consume {topic} -e -f ."), ""), "..");
         }
+    }
+}
+
+#[test]
+fn dump_has_the_fingerprints_of_known_schemas() {
+    let (node, url) = node_with_registry();
+    register_field(&node, &url, "t-value", "debit");
+    ok_words(&node, "topic create t -p 1", "");
+    ok_words(&node, &format!("produce t --registry {url}"), "{\"debit\":1}\n");
+    ok_words(&node, "produce t", "plain\n\0\0\0\0\x07unknown\n");
+    let console = Console::start(&node);
+    let dumps = [
+        ok_words(&node, &format!("consume t -e -J --registry {url}"), ""),
+        ok_words(&node, "consume t -e -J", ""),
+        console.get("/topics/t/export?format=jsonl"),
+    ];
+    for dump in dumps {
+        let member = r#""headers":[],"value_schema_fingerprint":"fe81bcca24e106e5"}"#;
+        assert!(dump.lines().any(|line| line.ends_with(member)), "{dump}");
+        assert_eq!(dump.matches("fingerprint").count(), 1, "{dump}");
     }
 }
 

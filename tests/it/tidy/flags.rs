@@ -38,6 +38,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/copy/mirror/", &["mirror"]),
     ("tools/copy/redrive/", &["topic redrive"]),
     ("tools/copy/", &["topic copy", "mirror"]),
+    ("tools/write/target/", &["produce", "topic copy"]),
     ("tools/write/job/", &["topic copy"]),
     ("tools/log_end.rs", &["topic copy"]),
     ("tools/follow/", &["produce"]),

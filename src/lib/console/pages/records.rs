@@ -27,6 +27,7 @@ use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::scan::{ScanError, Scanner};
 use crate::tools::read::time_range;
+use crate::tools::write::target::SchemaFingerprints;
 use crate::types::{CollectMap as _, Offset, RecordCount};
 
 const PAGE_LEN: usize = 50;
@@ -343,9 +344,14 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
         // Without a byte order mark, Excel does not read CSV as UTF-8.
         let mut chunk =
             if cells == Some(CsvCells::Spreadsheet) { "\u{feff}".into() } else { Vec::new() };
+        let cluster = scanner.client.config().clone();
+        let fingerprints = SchemaFingerprints::new(console.config.registry.clone(), cluster);
         scanner.read(ranges, &mut |view, embed, results| {
             match (&mut csv, results) {
-                (None, None) => jsonl::write(&mut chunk, view, embed),
+                (None, None) => {
+                    jsonl::write(&mut chunk, view, embed);
+                    fingerprints.append(&mut chunk, view);
+                }
                 (None, Some(lines)) => chunk.extend(lines.bytes().chain([b'\n'])),
                 (Some(csv), None) => csv.write_record(&mut chunk, view),
                 (Some(csv), Some(lines)) => {

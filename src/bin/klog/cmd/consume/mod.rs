@@ -13,6 +13,7 @@ mod command;
 mod committer;
 mod emit;
 mod exec;
+mod fingerprints;
 mod key_offsets;
 mod last_per_key;
 mod membership;

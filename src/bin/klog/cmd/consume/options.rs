@@ -19,6 +19,7 @@ use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};
+use super::fingerprints::LazyFingerprints;
 use crate::args::{patterns, unique};
 use crate::cmd::bad_records::ProblemCounts;
 use crate::context::Context;
@@ -46,6 +47,7 @@ pub struct Options {
     pub exit: bool,
     pub count: Option<u64>,
     pub layout: Layout,
+    pub fingerprints: LazyFingerprints,
     pub csv_cells: CsvCells,
     pub rendering: Rendering,
     pub pipeline: Pipeline,
@@ -126,6 +128,7 @@ impl Options {
             exit: exits(args),
             count: args.count,
             layout,
+            fingerprints: LazyFingerprints::new(ctx, args.pipeline.registry.clone()),
             csv_cells: if args.exact_cells { CsvCells::Exact } else { CsvCells::Spreadsheet },
             rendering: rendering(),
             pipeline,

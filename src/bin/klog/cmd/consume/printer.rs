@@ -238,6 +238,7 @@ fn write_record(
         (Layout::Json, _) => {
             let start = buffer.len();
             jsonl::write(buffer, view, selected.embed);
+            options.fingerprints.append(buffer, view);
             rendering.rewrite(buffer, start);
         }
         (Layout::Csv, _) => csv.write_record(buffer, view),

@@ -55,12 +55,16 @@ impl SchemaFingerprints {
         SchemaFingerprints { cluster, state: Mutex::new(State { registry, ..State::default() }) }
     }
 
-    /// Adds the fingerprints of a record to its line of JSON, which is at the end of `line`.
+    /// Returns whether a record seems to have a schema id.
     #[inline]
+    pub fn apply_to(view: &RecordView<'_>) -> bool {
+        id_in(view, RecordPart::Key).is_some() || id_in(view, RecordPart::Value).is_some()
+    }
+
+    /// Adds the fingerprints of a record to its line of JSON, which is at the end of `line`.
     pub fn append(&self, line: &mut Vec<u8>, view: &RecordView<'_>) {
-        for (part, bytes) in [(RecordPart::Key, view.key), (RecordPart::Value, view.value)] {
-            let header = view.headers.iter().rfind(|it| it.name == part.header().as_bytes());
-            if let Some(id) = schema_id(bytes, header.and_then(|header| header.value))
+        for part in [RecordPart::Key, RecordPart::Value] {
+            if let Some(id) = id_in(view, part)
                 && let Some(fingerprint) = self.find(id, part, view.topic)
             {
                 line.truncate(line.len() - b"}\n".len());
@@ -97,7 +101,9 @@ impl SchemaFingerprints {
     ) -> Result<(), ToolError> {
         let Some(here) = self.find(id, part, topic.name.as_str()) else {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(failure) = state.failure.as_ref().filter(|_| !state.has_warned) {
+            if !state.has_warned
+                && let Some(failure) = &state.failure
+            {
                 let warning = format!("cannot check what schema id {id} means here: {failure}");
                 topic.reporter.warn(&warning);
                 state.has_warned = true;
@@ -178,6 +184,13 @@ fn fingerprint_of(text: &SchemaText) -> u64 {
         canonical += &format!("\n{} {}", reference.name, reference.version);
     }
     SipHasher::new().hash(canonical.as_bytes())
+}
+
+#[inline]
+fn id_in(view: &RecordView<'_>, part: RecordPart) -> Option<i32> {
+    let header = view.headers.iter().rfind(|header| header.name == part.header().as_bytes());
+    let bytes = if part == RecordPart::Key { view.key } else { view.value };
+    schema_id(bytes, header.and_then(|header| header.value))
 }
 
 fn field_name(part: RecordPart) -> &'static str {

@@ -112,7 +112,7 @@ impl<'a> Target<'a> {
     ) -> Target<'a> {
         let holds_schemas = schemas_topic::is_registry_topic(&name);
         let checks_schemas = holds_schemas && rules.source.is_none() && !rules.allows_loss;
-        let subjects = rules.subjects.clone().filter(|_| !holds_schemas);
+        let subjects = if holds_schemas { None } else { rules.subjects.clone() };
         Target {
             writer: None,
             expiry: ExpiryCheck::new(&rules),

@@ -135,10 +135,10 @@ impl KeyPlacement {
             Partitioner::Consistent => *partitioner == Partitioner::ConsistentRandom,
             configured => *partitioner == configured,
         };
-        let Some(&recognised) = fitting.first().filter(|_| !fitting.iter().any(is_configured))
-        else {
+        if fitting.is_empty() || fitting.iter().any(is_configured) {
             return Ok(Strategy::Configured);
-        };
+        }
+        let recognised = fitting[0];
         if !rules.names_partitioner {
             topic.reporter.info(&format!(
                 "using partitioner {}, which has placed the keys of topic '{owner}'",
@@ -224,16 +224,28 @@ impl KeyPlacement {
                 topic.reporter.warn(&format!("{mismatch}; {advice}"));
                 return Ok(());
             }
-            _ if original.is_none() => return Ok(()),
+            _ if original.is_none() && !self.has_split_key() => return Ok(()),
             Some(true) => "is compacted",
             None => "has configs that cannot be read, so it may be compacted",
         };
         let message =
             format!("{mismatch}; the topic {compaction}, and a tombstone would not delete it");
-        Err(ToolError::new(ToolErrorKind::WrongPartition, message).hint(format!(
-            "the input seems to be from a topic with another partition count: use that count, \
-             partition all records by key with {by_key}, or pass --keep-partitions"
-        )))
+        let hint = match original {
+            Some(_) => format!(
+                "the input seems to be from a topic with another partition count: use that count, \
+                 partition all records by key with {by_key}, or pass --keep-partitions"
+            ),
+            None => "the input has a key in two partitions; to restore it so, pass \
+                 --keep-partitions"
+                .to_owned(),
+        };
+        Err(ToolError::new(ToolErrorKind::WrongPartition, message).hint(hint))
+    }
+
+    /// Returns whether the dump has a key in two partitions, which no partitioner explains.
+    fn has_split_key(&self) -> bool {
+        let keys = &self.dump_keys;
+        keys.iter().any(|a| keys.iter().any(|b| a.key == b.key && a.partition != b.partition))
     }
 
     #[inline]

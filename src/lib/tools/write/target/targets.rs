@@ -169,7 +169,7 @@ impl<'a> Targets<'a> {
             if outage.start.elapsed() >= limit {
                 return found;
             }
-            std::thread::sleep(client.config().retry_delay());
+            self.endpoint.wait(async { tokio::time::sleep(client.config().retry_delay()).await });
         }
     }
 
