@@ -1,17 +1,12 @@
 //! Fetches partition watermarks, resolves offset expressions and reports gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::time::Duration;
 
-use crate::client::{
-    Admin, Client, ClientError, Consumer, ErrorCode, Fetched, Isolation, OffsetSpec,
-};
+use crate::client::{Admin, Client, ClientError, Consumer, ErrorCode, Isolation, OffsetSpec};
 use crate::records::offset_expr::OffsetExpr;
 use crate::tools::Reporter;
-use crate::types::{
-    CollectMap as _, Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs,
-};
+use crate::types::{Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
 
 /// The timeout for optional requests that must not delay the main work.
 pub const BEST_EFFORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -147,56 +142,6 @@ impl Watermarks {
     /// Returns the partitions whose offsets are known.
     pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
         self.known.keys()
-    }
-}
-
-/// Finds partitions that were truncated below `ends`, warns about them and returns their new end
-/// offsets. Sends a request only if a fetch response suggests a truncation.
-pub async fn truncated_ends<'a>(
-    reporter: &dyn Reporter,
-    consumer: &Consumer,
-    ends: impl Iterator<Item = (&'a TopicPartition, Offset)>,
-) -> Vec<(TopicPartition, Offset)> {
-    // A consumer beyond the log end is about to rewind and must not appear finished.
-    let is_short = |tp, end| {
-        consumer
-            .position(tp)
-            .zip(consumer.cached_end_offset(tp))
-            .is_some_and(|(at, reported)| (at..end).contains(&reported))
-    };
-    let suspected = ends.filter(|(tp, end)| is_short(*tp, *end)).collect_map();
-    if suspected.is_empty() {
-        return Vec::new();
-    }
-
-    let request: Vec<_> = suspected.keys().map(|tp| ((*tp).clone(), OffsetSpec::Latest)).collect();
-    let client = consumer.client();
-    let listed = client
-        .admin()
-        .within(BEST_EFFORT_TIMEOUT)
-        .list_offsets(&request, client.config().consumer.isolation)
-        .await;
-    let mut truncated = Vec::new();
-    for (tp, listed) in listed.into_iter().flatten() {
-        let ends = listed.ok().and_then(|listed| listed.offset).zip(suspected.get(&tp));
-        if let Some((now, was)) = ends.filter(|(now, was)| now < *was) {
-            reporter.warn(&format!(
-                "{tp} was truncated and no longer ends at offset {was}; reading up to {now}"
-            ));
-            truncated.push((tp, now));
-        }
-    }
-    truncated
-}
-
-/// Warns if a fetch rewound after a truncation.
-pub fn warn_rewound(reporter: &dyn Reporter, fetched: &Fetched) {
-    let tp = fetched.tp();
-    if let Some(Range { start, end: was }) = fetched.rewound() {
-        reporter.warn(&format!(
-            "{tp}: the log ends or was truncated before offset {was}; resuming from {start}, so \
-             records may be repeated"
-        ));
     }
 }
 

@@ -546,7 +546,7 @@ fn transactional_copy_resumes() {
     until_committed(&node, "target", &lines(1..=15));
     check(&node, &["group", "export", "copier"], "source,0,15\n");
     // Progress applies only to the same id and the same target. A recreated target starts over.
-    ok(&node, &["topic", "create", "another"], b"");
+    ok(&node, &["produce", "another"], b"own\n");
     assert_exit(
         &klog(&node, &["topic", "copy", "source", "another", "--txn", "copier"], b""),
         1,

@@ -797,7 +797,7 @@ fn stalled_target_is_reported() {
     let to = ProxiedNode::start();
     ok(&from, &["produce", "t"], b"x\n");
     let _held = to.hold_next(ApiKey::Produce);
-    MirrorProcess::start(from.address(), &to.node).expect_stderr("stalled waiting for the target");
+    MirrorProcess::start(from.address(), &to.node).expect_stderr("records are not acknowledged");
 }
 
 #[test]
@@ -808,7 +808,7 @@ fn rejecting_target_is_reported_even_with_a_full_buffer() {
     to.reject_produce();
     let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
     MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(words))
-        .expect_stderr("the target to acknowledge records: ");
+        .expect_stderr("cannot write: t-0: ");
 }
 
 #[test]

@@ -1,10 +1,12 @@
 //! `klog mirror`: reads the flags, runs a [`Mirror`] and prints its plan or summary.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use klog::client::{Cluster, TopicInfo, Topics};
 use klog::internal::tools::ToolError;
+use klog::internal::tools::admin::owned_topics::SparedTopics;
 use klog::internal::tools::checkpoint::CheckpointOwner;
 use klog::internal::tools::copy::mirror::{
     Mirror, MirrorOptions, MirrorSummary, PlanEvent, TopicSelector, require_distinct_clusters,
@@ -17,8 +19,8 @@ use serde_json::Value;
 
 use crate::args::patterns;
 use crate::cmd::topic;
-use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS, SafetyArgs, UNLIMITED_DELIVERY};
-use crate::command::{Names, Subcommand};
+use crate::cmd::topic::copy::{SafetyArgs, UNLIMITED_DELIVERY};
+use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Report, Row, count_of, format_size};
@@ -34,7 +36,8 @@ struct MirrorArgs {
     to: String,
     /// Mirror only this topic (repeatable)
     ///
-    /// Defaults to all topics except internal ones.
+    /// Defaults to all topics. Like a pattern, that leaves out those in which brokers and other tools
+    /// keep their state, except _schemas. An exact name includes one.
     #[arg(short, long)]
     topic: Vec<String>,
     /// Treat topic names as regular expressions
@@ -173,8 +176,10 @@ pub fn command() -> Subcommand {
                 "Mirror to the profile 'prod', using its credentials",
             ),
         ])
-        .acls(COPY_ACLS)
-        .topic_acl_note(COPY_ACL_NOTE)
+        .acls(&[(Resource::Topic, "read describe-configs"), (Resource::Group, "read")])
+        .topic_acl_note(
+            " (on the source); the target needs 'create write read alter alter-configs'",
+        )
         .complete("topic", Names::None)
         .complete("name", Names::None)
 }
@@ -206,10 +211,23 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
     require_distinct_clusters(&source, &target)?;
 
-    let topics =
+    let mut topics =
         select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
+    let names = args.topic.iter().map(String::as_str);
+    let spared = RefCell::new(SparedTopics::except(names.chain(["_schemas"])));
+    let leave_out_spared = |topics: &mut Vec<TopicInfo>, source: &Cluster| {
+        // The names of the topics have still counted.
+        if let Err(error) = topic::leave_out_spared(&mut spared.borrow_mut(), topics, &from, source)
+        {
+            out.debug(format!("{error:#}"));
+        }
+    };
     if let Some(patterns) = &topic_patterns {
         topic::check_patterns(&source, patterns, follows, out)?;
+        leave_out_spared(&mut topics, &source);
+        if topics.is_empty() {
+            return Err(no_topics("no matching topics in the source", &from.broker_flag()).into());
+        }
     }
     let reads = |name: &TopicName| topics.iter().any(|topic| topic.name == *name);
     let is_own = |note: &str| CheckpointOwner::of(note) == Some(CheckpointOwner::Mirror);
@@ -236,7 +254,11 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let topics = mirror.prepare_topics(topics, &target)?;
     let reselect: TopicSelector<'_> = &|source| match &topic_patterns {
-        Some(patterns) => select_topics(source, &[], Some(patterns), "").unwrap_or_default(),
+        Some(patterns) => {
+            let mut topics = select_topics(source, &[], Some(patterns), "").unwrap_or_default();
+            leave_out_spared(&mut topics, source);
+            topics
+        }
         None => topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect(),
     };
     let start = mirror.start_offsets(&topics, &BTreeSet::new())?;
@@ -260,10 +282,6 @@ fn select_topics(
     let found = |is_match: &dyn Fn(&TopicInfo) -> bool| {
         source.topics.values().filter(|topic| is_match(topic)).cloned().collect::<Vec<_>>()
     };
-    let missing = |what: String| {
-        Failure::failed(Code::UnknownTopic, what)
-            .hint(format!("to list topics, run: klog topic list{flag}"))
-    };
     if let Some(patterns) = patterns {
         let topics = found(&|topic| {
             !topic.internal
@@ -271,18 +289,23 @@ fn select_topics(
                     || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
         });
         return if topics.is_empty() {
-            Err(missing("no matching topics in the source".to_owned()).into())
+            Err(no_topics("no matching topics in the source", flag).into())
         } else {
             Ok(topics)
         };
     }
     if let Some(name) = names.iter().find(|name| !source.topics.contains_key(name.as_str())) {
-        return Err(missing(format!(
+        let message = format!(
             "topic '{name}' does not exist in the source, or you are not authorized to describe it"
-        ))
-        .into());
+        );
+        return Err(no_topics(&message, flag).into());
     }
     Ok(found(&|topic| names.iter().any(|name| name == topic.name.as_str())))
+}
+
+fn no_topics(message: &str, flag: &str) -> Failure {
+    let hint = format!("to list topics, run: klog topic list{flag}");
+    Failure::failed(Code::UnknownTopic, message).hint(hint)
 }
 
 fn print_skipped(error: &ToolError, follows: bool, out: Output) {

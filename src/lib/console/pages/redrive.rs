@@ -146,6 +146,7 @@ fn with_plan(
         again: request.has("again"),
         overwrite: request.has("overwrite"),
         progress_topic: None,
+        rules: Default::default(),
     };
 
     let mut config = request.console.operation_config();

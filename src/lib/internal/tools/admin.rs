@@ -6,10 +6,6 @@ pub mod acls {
     };
 }
 
-pub mod expiry {
-    pub use crate::tools::admin::expiry::ExpiryCheck;
-}
-
 pub mod groups {
     pub use crate::tools::admin::groups::{
         DEAD, GroupState, PartitionLag, TopicReader, describe, fetch_lags, fetch_offsets, readers,

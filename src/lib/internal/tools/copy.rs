@@ -2,7 +2,7 @@
 
 pub use crate::tools::copy::{
     CLIENT_PROPERTIES, Copier, CopyOutcome, Transform, Transformed, check_checkpoint_group,
-    check_schema_conflicts, require_acks,
+    require_acks,
 };
 
 pub mod mirror {
@@ -11,21 +11,12 @@ pub mod mirror {
     };
 }
 
-pub mod progress {
-    pub use crate::tools::copy::progress::{Entries, ProgressStore, is_fenced, is_recoverable};
-}
-
 pub mod redrive {
-    pub use crate::tools::copy::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
+    pub use crate::tools::copy::redrive::{
+        Redrive, RedriveCount, RedriveOutcome, RedriveParams, RedriveRules,
+    };
 }
 
 pub mod resume {
     pub use crate::tools::copy::resume::{CopyParams, CopyPlan, ResumeError, SchemaIds};
-}
-
-pub mod target {
-    pub use crate::tools::copy::target::{
-        check_lossless, fit_to_cluster, keep_capacity, new_target_configs, override_defaults,
-        source_configs,
-    };
 }

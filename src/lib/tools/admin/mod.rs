@@ -1,7 +1,6 @@
 //! Inspects and changes ACLs, users, groups, topics and replica assignments.
 
 pub mod acls;
-pub mod expiry;
 pub mod groups;
 pub mod health;
 pub mod lag;

@@ -22,7 +22,7 @@ const KEY_PREFIX: &str = "copy:";
 const CLAIM: &str = "new";
 
 /// The next source offset of each partition. The metadata is a [`CopyCheckpoint`].
-pub(super) type Checkpoints = BTreeMap<TopicPartition, CommittedOffset>;
+pub(super) type StoredOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 
 /// The checkpoints of one transactional id.
 pub(super) struct CheckpointStore {
@@ -39,7 +39,7 @@ pub(super) struct CheckpointStore {
 /// What earlier runs have committed.
 #[derive(Default)]
 pub(super) struct Saved {
-    pub checkpoints: Checkpoints,
+    pub checkpoints: StoredOffsets,
     entries: Entries,
 }
 
@@ -106,7 +106,7 @@ impl CheckpointStore {
         to: Endpoint<'_>,
         entries: Entries,
     ) -> Result<Saved, ToolError> {
-        let mut checkpoints = Checkpoints::new();
+        let mut checkpoints = StoredOffsets::new();
         if self.has_group {
             checkpoints = to.wait(to.client.admin().group_offsets(&self.id, None))?;
         }
@@ -132,18 +132,22 @@ impl CheckpointStore {
     /// except at the start, where it renews the group's offsets.
     pub fn commit(&mut self, copier: &mut Copier<'_>) -> Result<(), ToolError> {
         let checkpoints = copier.checkpoint()?;
+        let Some(route) = copier.assigned.first().and_then(|tp| copier.routes.get(&tp.topic))
+        else {
+            return Ok(());
+        };
+        let to = route.target.name().clone();
+        let keeps_partitions = route.keeps_partitions;
         // Records must not be committed without the offset of each partition.
-        if checkpoints.len() < copier.ends.len() {
-            let target = copier.targets.values().next().expect("an assigned topic has a route");
-            return Err(target_deleted(&target.0));
+        if checkpoints.len() < copier.assigned.len() {
+            return Err(target_deleted(&to));
         }
 
         let mut offsets = Vec::new();
         for (tp, (offset, offset_map)) in checkpoints {
-            let (_, route) = &copier.writers[&tp.topic];
             // Store both topic ids, because a topic may be recreated before the commit.
             let checkpoint = CopyCheckpoint {
-                to: route.to.clone(),
+                to: to.clone(),
                 target: offset_map.target,
                 source: offset_map.topic,
                 end_min: Some(offset_map.end_min()).filter(|end| *end > Offset::ZERO),
@@ -153,7 +157,7 @@ impl CheckpointStore {
                 offset: offset.get(),
                 leader_epoch: offset_map.epoch.map(LeaderEpoch::get),
                 target: checkpoint.to_string(),
-                keeps_partitions: route.keeps_partitions,
+                keeps_partitions,
                 is_in_group: self.has_group,
             };
             let value = serde_json::to_string(&stored).expect("the fields are plain values");

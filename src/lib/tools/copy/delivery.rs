@@ -1,7 +1,6 @@
 //! Tracks what the target has acknowledged or rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::client::{ClientError, DeliveryReport};
 use crate::tools::offset_map::OffsetMap;
@@ -66,10 +65,6 @@ fn failure(deliveries: &DeliveryReport, offset: u64, error: &ClientError) -> Too
         ToolErrorKind::Delivery(Box::new(error.duplicate())),
         format!("{}: the record at source offset {offset} {fate}: {error}", deliveries.tp()),
     )
-}
-
-pub(super) fn lock(delivery_state: &Mutex<DeliveryState>) -> MutexGuard<'_, DeliveryState> {
-    delivery_state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the error for a target partition that lost acknowledged records.

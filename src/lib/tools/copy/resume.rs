@@ -8,25 +8,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::checkpoints::{CheckpointStore, Checkpoints, Saved};
+use super::checkpoints::{CheckpointStore, Saved, StoredOffsets};
 use super::delivery::target_truncated;
 use super::group::check_checkpoint_group;
-use super::split_keys::SplitKeyCheck;
-use super::{Copier, Route, is_same_cluster, source_truncated};
+use super::{
+    Checkpoints, Copier, CopierParams, is_same_cluster, named_offset, partitions_of,
+    source_truncated,
+};
 use crate::client::{
-    ClientError, Cluster, CommittedOffset, ErrorCode, Position, TopicInfo, Topics,
+    ClientError, Cluster, CommittedOffset, Consumer, ErrorCode, Position, TopicInfo, Topics,
 };
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
 use crate::records::text::shell_quote;
-use crate::tools::admin::topic_config::policy_of;
 use crate::tools::checkpoint::{CheckpointOwner, CopyCheckpoint};
 use crate::tools::offset_map::OffsetMap;
-use crate::tools::offsets::Watermarks;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
+use crate::tools::read::source::{POLL_TIMEOUT, Ranges, Source, SourceEvent, Subscription};
 use crate::tools::read::time_range;
 use crate::tools::write::job::{Guarantee, ProgressStore};
-use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind, log_end};
+use crate::tools::write::target::{SchemaIdCheck, SplitKeys, Subjects, Target, TargetRules};
+use crate::tools::{
+    CancellationToken, Endpoint, Reporter, Silent, ToolError, ToolErrorKind, log_end,
+};
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+
+/// How often a copy that follows looks for new partitions and for a deleted target.
+pub(super) const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What to copy.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +50,8 @@ pub struct CopyParams<'a> {
     pub range: OffsetRange,
     /// Identifies the selection and the edits of records. `None` if all are copied as they are.
     pub filter_hash: Option<u64>,
+    /// What release 0.2.0 has stored for the same flags.
+    pub released_filter_hash: Option<u64>,
     /// Whether the keys of records may be edited.
     pub edits_keys: bool,
     /// Whether an edited key may equal the key of a record that keeps its own.
@@ -53,6 +62,10 @@ pub struct CopyParams<'a> {
     pub follows: bool,
     /// Whether to copy even if the target would lose records.
     pub allows_loss: bool,
+    /// Whether the user has named the partitioner.
+    pub names_partitioner: bool,
+    /// Set if records without a schema id are to be encoded with the target's subjects.
+    pub subjects: Option<&'a Subjects>,
     /// Applies only between two clusters.
     pub schema_ids: SchemaIds,
     /// How long to wait for the transactions that are open in the source.
@@ -229,11 +242,12 @@ impl<'a> CopyPlan<'a> {
         replicas: Option<i16>,
         cancellation: &CancellationToken,
     ) -> Result<Copier<'a>, ToolError> {
-        let CopyParams { txn, progress_topic, follows, .. } = self.params;
+        let CopyParams { txn, progress_topic, follows, allows_loss, .. } = self.params;
         let progress = txn.map(|id| ProgressStore::new(id, progress_topic));
         let guarantee = progress.map_or(Guarantee::Gapless, Guarantee::Resumable);
-        let mut copier =
-            Copier::new((self.from, self.to), guarantee, follows, cancellation, self.reporter)?;
+        let CopyPlan { from, to, reporter, .. } = *self;
+        let params = CopierParams { from, to, follows, allows_loss, reporter };
+        let mut copier = Copier::new(params, guarantee, cancellation)?;
         if let Some(store) = &mut self.store {
             store.replicas = replicas;
         }
@@ -241,20 +255,32 @@ impl<'a> CopyPlan<'a> {
             copier.close();
             return Err(error);
         }
-        if self.params.allows_loss {
-            copier.allow_loss();
-        }
-        if self.params.schema_ids == SchemaIds::Compare && !self.shares_cluster {
-            copier.check_schema_ids();
-        }
         Ok(copier)
+    }
+
+    /// Fails if the client may not read the target, which a resumed run is going to need.
+    pub fn check_readable(&self, target: &TopicInfo) -> Result<(), ClientError> {
+        let Some(tp) = partitions_of(target).into_iter().next() else { return Ok(()) };
+        let mut source = Source::new(self.to.enter(|| Consumer::new(self.to.client)), &Silent);
+        let start = [(tp.clone(), Position::At(Offset::ZERO), None)];
+        let fetch = async {
+            source.add(&start, &self.to.client.cluster()).await?;
+            while source.consumer.cached_end_offset(&tp).is_none() {
+                if let Some(SourceEvent::Failed { error, .. }) = source.next(POLL_TIMEOUT).await? {
+                    return Err(error);
+                }
+            }
+            Ok(())
+        };
+        let timeout = BEST_EFFORT_TIMEOUT;
+        self.to.wait(async { tokio::time::timeout(timeout, fetch).await }).unwrap_or(Ok(()))
     }
 
     /// Assigns the offsets that are left to `copier`, and returns their number. With a
     /// transactional id, also commits the first checkpoint.
     pub fn start(
         &mut self,
-        copier: &mut Copier<'_>,
+        copier: &mut Copier<'a>,
         target: &TopicInfo,
     ) -> Result<i64, ResumeError> {
         let CopyParams { from, txn, follows, .. } = self.params;
@@ -286,6 +312,9 @@ impl<'a> CopyPlan<'a> {
             }
         }
         copier.assign(&positions, &offset_maps, &self.as_of)?;
+        if follows {
+            copier.source.follow(Subscription::Named(vec![from.clone()]), None, DISCOVERY_INTERVAL);
+        }
 
         if let Some(store) = &mut self.store {
             // The first checkpoint tells later runs that this copy owns the target.
@@ -297,11 +326,11 @@ impl<'a> CopyPlan<'a> {
     /// Decides whether records keep their partition, which must not change between runs.
     fn add_route(
         &self,
-        copier: &mut Copier<'_>,
+        copier: &mut Copier<'a>,
         saved: &Saved,
         mut target_count: usize,
     ) -> Result<(), ResumeError> {
-        let CopyParams { from, to, follows, edits_keys, .. } = self.params;
+        let CopyParams { from, to, follows, .. } = self.params;
         let source_count = self.source.partitions.len();
         // Every run commits an offset for each source partition.
         let earlier_count = saved.checkpoints.keys().filter(|tp| tp.topic == *from).count();
@@ -313,15 +342,38 @@ impl<'a> CopyPlan<'a> {
         }
 
         let keeps_partitions = target_count == source_count && stored != Some(false);
+        let mut target = self.target(keeps_partitions);
         if kept.is_some_and(|kept| kept != keeps_partitions) {
-            self.check_moved_keys(copier, if target_count > source_count { to } else { from })?;
+            self.check_moved_keys(
+                &mut target,
+                if target_count > source_count { to } else { from },
+            )?;
         }
-        let may_merge = (!keeps_partitions || edits_keys) && (source_count > 1 || follows);
-        if may_merge && self.protects_compacted_target(copier)? {
-            copier.split_keys.get_or_insert_with(|| SplitKeyCheck::new(self.params.merges_keys));
-        }
-        let route = Route { to: to.clone(), keeps_partitions };
-        Ok(copier.add_routes(&BTreeMap::from([(from.clone(), route)]))?)
+        Ok(copier.add_route(from, target, keeps_partitions)?)
+    }
+
+    /// Returns the target with the guards that this copy needs.
+    pub(super) fn target(&self, keeps_partitions: bool) -> Target<'a> {
+        let CopyParams { from, to, follows, edits_keys, merges_keys, subjects, .. } = self.params;
+        let moves_keys = !keeps_partitions || edits_keys || subjects.is_some();
+        let split_keys = match moves_keys && (self.source.partitions.len() > 1 || follows) {
+            false => SplitKeys::Ignore,
+            true if merges_keys => SplitKeys::All,
+            true => SplitKeys::Moved,
+        };
+        let compares_ids = self.params.schema_ids == SchemaIds::Compare && !self.shares_cluster;
+        let appends = self.existing_target.is_some() && !self.resumes && !self.has_empty_target;
+        let rules = TargetRules {
+            source: Some((self.from, from.clone())),
+            allows_loss: self.params.allows_loss,
+            names_partitioner: self.params.names_partitioner,
+            checks_partitions: appends,
+            split_keys,
+            schema_ids: compares_ids.then(|| SchemaIdCheck::new(self.from, self.to)),
+            subjects: subjects.cloned(),
+            ..TargetRules::default()
+        };
+        Target::new(self.to, to.clone(), rules, self.reporter)
     }
 
     /// Gives the target as many partitions as the source has now.
@@ -343,13 +395,17 @@ impl<'a> CopyPlan<'a> {
     }
 
     /// Fails if keys that move to another partition would keep old values in a compacted target.
-    fn check_moved_keys(&self, copier: &Copier<'_>, grown: &TopicName) -> Result<(), ResumeError> {
+    fn check_moved_keys(
+        &self,
+        target: &mut Target<'_>,
+        grown: &TopicName,
+    ) -> Result<(), ResumeError> {
         let to = self.params.to;
         let message = format!(
             "{grown} has gained partitions since the last run: a key may now map to a different \
              partition of {to}"
         );
-        if self.protects_compacted_target(copier)? {
+        if !self.params.allows_loss && target.may_be_compacted()? {
             let message = format!("{message}, where a tombstone would not delete its old value");
             let error = ToolError::new(ToolErrorKind::LossyTarget, message);
             return Err(error.hint("copy into a new topic, or pass --allow-loss").into());
@@ -358,29 +414,13 @@ impl<'a> CopyPlan<'a> {
         Ok(())
     }
 
-    /// Returns whether the user accepts no loss, and the target may be compacted.
-    fn protects_compacted_target(&self, copier: &Copier<'_>) -> Result<bool, ClientError> {
-        if copier.expiry.is_none() {
-            return Ok(false);
-        }
-        let client = self.to.client;
-        let to = self.params.to.as_str();
-        let admin = client.admin();
-        // A broker may not know a new topic yet.
-        match self.to.wait(client.retry("DescribeConfigs", || admin.topic_configs(to))) {
-            Ok(entries) => Ok(policy_of(&entries).contains("compact")),
-            Err(error) if error.is_retriable() => Err(error),
-            Err(_) => Ok(true),
-        }
-    }
-
     /// Reads the checkpoints again now that earlier producers are fenced. The last transaction of a
     /// previous run may just have committed.
     pub(super) fn load_checkpoints(&mut self, copier: &mut Copier<'_>) -> Result<(), ToolError> {
         let CopyParams { from, to, .. } = self.params;
         let Some(store) = &mut self.store else { return Ok(()) };
         let mut saved = store.load(&mut copier.job, self.to, &self.source)?;
-        // Checkpoints matter only if their target still exists.
+        // StoredOffsets matter only if their target still exists.
         if self.existing_target.is_none() {
             return Ok(());
         }
@@ -394,7 +434,7 @@ impl<'a> CopyPlan<'a> {
     }
 
     /// Returns the checkpoints that belong to the current source and target.
-    fn matching(&self, mut checkpoints: Checkpoints) -> Checkpoints {
+    fn matching(&self, mut checkpoints: StoredOffsets) -> StoredOffsets {
         let to = self.params.to;
         let targets = self.to.client.cluster();
         let sources = self.from.client.cluster();
@@ -411,16 +451,19 @@ impl<'a> CopyPlan<'a> {
 
     /// Returns another target to which earlier runs copied this source. An id has one offset per
     /// partition, so runs that alternate between two targets would each copy everything again.
-    fn other_target(&self, checkpoints: &Checkpoints) -> Option<TopicName> {
+    fn other_target(&self, checkpoints: &StoredOffsets) -> Option<TopicName> {
         decode_all(checkpoints, self.params.from)
             .filter(|checkpoint| !self.as_of.is_recreated(self.params.from, checkpoint.source))
             .map(|checkpoint| checkpoint.to)
             .find(|target| target != self.params.to)
     }
 
-    fn check_filter(&self, checkpoints: &Checkpoints) -> Result<(), ResumeError> {
-        let CopyParams { from, filter_hash, .. } = self.params;
-        if decode_all(checkpoints, from).any(|checkpoint| checkpoint.filter_hash != filter_hash) {
+    fn check_filter(&self, checkpoints: &StoredOffsets) -> Result<(), ResumeError> {
+        let CopyParams { from, filter_hash, released_filter_hash, .. } = self.params;
+        let accepted = [filter_hash, released_filter_hash];
+        if decode_all(checkpoints, from)
+            .any(|checkpoint| !accepted.contains(&checkpoint.filter_hash))
+        {
             return Err(ResumeError::FilterChanged(from.clone()));
         }
         Ok(())
@@ -431,16 +474,20 @@ impl<'a> CopyPlan<'a> {
     fn check_source(
         &self,
         copier: &mut Copier<'_>,
-        checkpoints: &Checkpoints,
+        checkpoints: &StoredOffsets,
     ) -> Result<Watermarks, ResumeError> {
         let ends = self.source_watermarks()?;
-        for (tp, committed) in checkpoints {
-            let Some((start, end)) = ends.of(tp) else { continue };
+        let [first, last] = [self.params.range.from, self.params.range.to].map(named_offset);
+        for tp in partitions_of(&self.source) {
+            let Some((start, end)) = ends.of(&tp) else { continue };
+            let committed = checkpoints.get(&tp).map(|committed| committed.offset);
             // A recreated source cannot cause this, because its old checkpoints were filtered out.
-            if end < committed.offset {
-                return Err(source_truncated(tp, committed.offset).into());
+            if let Some(committed) = committed.filter(|committed| end < *committed) {
+                return Err(source_truncated(&tp, committed).into());
             }
-            copier.on_gap(tp, committed.offset..start);
+            if let Some(wanted) = committed.max(first) {
+                copier.on_gap(&tp, wanted..last.map_or(start, |last| last.min(start)));
+            }
         }
         Ok(ends)
     }
@@ -455,8 +502,8 @@ impl<'a> CopyPlan<'a> {
     fn check_target(
         &self,
         id: &str,
-        checkpoints: &Checkpoints,
-    ) -> Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>, ResumeError> {
+        checkpoints: &StoredOffsets,
+    ) -> Result<Checkpoints, ResumeError> {
         let to = self.params.to;
         let ending = |at: &CommittedOffset| {
             let end_min = CopyCheckpoint::decode(&at.metadata)?.end_min?;
@@ -501,12 +548,11 @@ impl<'a> CopyPlan<'a> {
     }
 }
 
-pub(super) fn partitions_of(topic: &TopicInfo) -> Vec<TopicPartition> {
-    topic.partitions.iter().map(|partition| topic.tp(partition)).collect()
-}
-
 /// Decodes the checkpoints of one source topic.
-fn decode_all(checkpoints: &Checkpoints, from: &TopicName) -> impl Iterator<Item = CopyCheckpoint> {
+fn decode_all(
+    checkpoints: &StoredOffsets,
+    from: &TopicName,
+) -> impl Iterator<Item = CopyCheckpoint> {
     checkpoints
         .iter()
         .filter(move |(tp, _)| tp.topic == *from)

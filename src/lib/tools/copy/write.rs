@@ -1,22 +1,20 @@
-//! Checks fetched records, transforms them and passes them to the producer.
+//! Transforms fetched records, has their target check them and passes them to the job.
 //!
 //! A compressed batch whose records all stay as they are is sent without compressing it again.
 
 use std::ops::ControlFlow;
-use std::sync::Mutex;
 
-use super::delivery::{DeliveryState, REPARTITIONED, lock};
-use super::schema_ids::SchemaIdCheck;
-use super::split_keys::SplitKeyCheck;
-use super::{Copier, Route, source_truncated};
+use super::delivery::REPARTITIONED;
+use super::routes::Route;
+use super::{Copier, source_truncated};
 use crate::client::{
     ClientError, CompressedRecords, Compression, ConsumerRecord, Fetched, FetchedBatch, Header,
     NO_TIMESTAMP, NewRecord, PushError, TopicWriter,
 };
 use crate::records::record::{HeaderView, InputRecord, RecordView};
-use crate::tools::admin::expiry::ExpiryCheck;
 use crate::tools::write::job::Job;
-use crate::tools::{Endpoint, ToolError, ToolErrorKind, offsets};
+use crate::tools::write::target::{EncodeBuffers, Origin};
+use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition, WallMs};
 
 /// A request holds one batch per partition, so small batches are merged, even though that means
@@ -45,8 +43,8 @@ pub enum Transformed<'r> {
 enum Stop {
     /// The end offset is reached.
     End,
-    /// The record at this offset has a schema id that must not be copied.
-    SchemaConflict(Offset, String),
+    /// The target does not admit the record at this offset.
+    Refused(Offset, ToolError),
     Failed(ToolError),
     Corrupt(ClientError),
 }
@@ -54,70 +52,36 @@ enum Stop {
 /// The parts of a [`Copier`] that write one fetch.
 struct FetchWriter<'c, 'a> {
     fetched: &'c Fetched,
-    end: Option<Offset>,
-    from: Endpoint<'a>,
-    to: Endpoint<'a>,
-    route: &'c Route,
-    writer: &'c mut TopicWriter,
+    end: Offset,
+    route: &'c mut Route<'a>,
     job: &'c mut Job<'a>,
-    delivery_state: &'c Mutex<DeliveryState>,
-    expiry: &'c mut Option<ExpiryCheck>,
-    /// Only a record that is older than all checked ones needs another check.
-    oldest_checked: WallMs,
-    split_keys: &'c mut Option<SplitKeyCheck>,
-    schema_ids: &'c mut Option<SchemaIdCheck<'a>>,
+}
+
+/// A record that has passed the guards of its target.
+struct Admitted<'r> {
+    record: NewRecord<'r>,
+    /// Whether it differs from what the target was given.
+    is_encoded: bool,
+    /// Whether it has left a partition that other records keep.
+    has_moved: bool,
+}
+
+/// The first records of a batch that may be reused. They are admitted, but not sent yet.
+struct Held<'b> {
+    records: CompressedRecords<'b>,
+    first_offset: Option<Offset>,
+    count: usize,
+    bytes_len: usize,
 }
 
 impl Copier<'_> {
-    /// Passes the fetched records to the producer. Stops at the end offset, or at the first record
-    /// that cannot be copied.
+    /// Passes the fetched records to the job. Stops at `end`, or at the first record that cannot be
+    /// copied.
     pub(super) fn write(
         &mut self,
         fetched: &Fetched,
+        end: Offset,
         transform: Option<&mut (dyn Transform + '_)>,
-    ) -> Result<(), ToolError> {
-        let tp = fetched.tp();
-        let end = self.end(tp);
-        if self.writers.contains_key(&tp.topic) {
-            self.check_continuity(fetched, end)?;
-        }
-
-        let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
-        offsets::warn_rewound(self.reporter, fetched);
-        let mut fetch_writer = FetchWriter {
-            fetched,
-            end,
-            from: self.from,
-            to: self.to,
-            route,
-            writer,
-            job: &mut self.job,
-            delivery_state: &self.delivery_state,
-            expiry: &mut self.expiry,
-            oldest_checked: ExpiryCheck::checked_before(),
-            split_keys: &mut self.split_keys,
-            schema_ids: &mut self.schema_ids,
-        };
-        match fetch_writer.write_all(transform) {
-            Ok(()) | Err(Stop::End) => {}
-            Err(Stop::SchemaConflict(offset, reason)) => {
-                // The checkpoint stays at this end, so the next run starts at the same record.
-                self.ends.insert(tp.clone(), Some(offset));
-                self.incomplete.insert(tp.topic.clone(), schema_conflict(tp, offset, &reason));
-            }
-            Err(Stop::Failed(failure)) => {
-                lock(&self.delivery_state).failures.entry(route.to.clone()).or_insert(failure);
-            }
-            Err(Stop::Corrupt(error)) => return Err(error.into()),
-        }
-        self.check()
-    }
-
-    /// Handles a truncation of the source or a gap in it, if one precedes the fetched records.
-    fn check_continuity(
-        &mut self,
-        fetched: &Fetched,
-        end: Option<Offset>,
     ) -> Result<(), ToolError> {
         let tp = fetched.tp();
         if let Some(rewound) = fetched.rewound() {
@@ -126,15 +90,43 @@ impl Copier<'_> {
             }
             // Records from before the truncation may still be in flight.
             self.job.flush()?;
-            if let Some(offset_map) = lock(&self.delivery_state).offset_maps.get_mut(tp) {
+            if let Some(offset_map) = self.routes.deliveries().offset_maps.get_mut(tp) {
                 offset_map.rewind(rewound.start);
             }
         }
 
-        if let Some(skipped) = fetched.skipped() {
-            self.on_gap(tp, skipped.start..skipped.end.min(end.unwrap_or(skipped.end)));
+        let Some(route) = self.routes.writable(&tp.topic) else { return Ok(()) };
+        let target = route.target.name().clone();
+        let mut writer = FetchWriter { fetched, end, route, job: &mut self.job };
+        let failure = match writer.write_all(transform) {
+            Ok(()) | Err(Stop::End) => None,
+            Err(Stop::Refused(offset, error)) => self.on_refused(tp, offset, error),
+            Err(Stop::Failed(failure)) => Some(failure),
+            Err(Stop::Corrupt(error)) => return Err(error.into()),
+        };
+        if let Some(failure) = failure {
+            self.routes.deliveries().failures.entry(target).or_insert(failure);
         }
-        Ok(())
+        self.routes.check()
+    }
+
+    /// Returns the failure of the copy, unless its other partitions can go on.
+    fn on_refused(
+        &mut self,
+        tp: &TopicPartition,
+        offset: Offset,
+        error: ToolError,
+    ) -> Option<ToolError> {
+        let error = error.context(format!("cannot copy {tp} from offset {offset}"));
+        if matches!(error.kind, ToolErrorKind::SchemaConflict) {
+            // The checkpoint stays at this end, so the next run starts at the same record.
+            self.source.end_at(tp, offset);
+            self.incomplete.insert(tp.topic.clone(), error);
+            return None;
+        }
+        let position = (tp.clone(), offset.get().unsigned_abs());
+        self.routes.deliveries().first_undelivered.get_or_insert(position);
+        Some(error)
     }
 }
 
@@ -152,48 +144,36 @@ impl FetchWriter<'_, '_> {
         batch: &FetchedBatch<'_>,
         mut transform: Option<&mut (dyn Transform + '_)>,
     ) -> Result<(), Stop> {
-        let mut reusable = batch.compressed().filter(|records| self.is_worth_reusing(records));
-        // While the batch may be reused, its records are only checked and counted.
-        let mut held_count = 0;
-        let mut held_bytes = 0;
-        let mut first_offset = None;
-        let mut max_timestamp = NO_TIMESTAMP;
+        let reusable = batch.compressed().filter(|records| self.is_worth_reusing(records));
+        let mut held = reusable.map(Held::new);
+        let mut buffers = EncodeBuffers::default();
         let mut write = |record: &ConsumerRecord<'_>| -> Result<(), Stop> {
             let views;
             let mut transformed = Ok(Transformed::Unchanged);
-            if self.end.is_some_and(|end| end <= record.offset) {
+            if record.offset >= self.end {
                 transformed = Err(Stop::End);
             } else if let Some(transform) = &mut transform {
                 views = HeaderView::all(record);
                 let view = RecordView::of(self.fetched, record, &views);
                 transformed = transform.apply(&view).map_err(Stop::Failed);
             }
+            if !matches!(transformed, Ok(Transformed::Unchanged)) {
+                self.release(batch, held.take())?;
+            }
+            if let Transformed::Replaced(results) = transformed? {
+                return self.write_results(&results, record);
+            }
 
             let headers: Vec<Header<'_>> = record.headers.collect();
-            let unchanged = self.unchanged(record, &headers);
-            if let Ok(Transformed::Unchanged) = transformed
-                && let Err(stop) = self.admit(&unchanged, record.offset)
-            {
-                transformed = Err(stop);
-            }
-            if reusable.is_some() {
-                let first = *first_offset.get_or_insert(record.offset);
-                let is_consecutive = (record.offset - first).get() == held_count as i64;
-                if is_consecutive && matches!(transformed, Ok(Transformed::Unchanged)) {
-                    held_count += 1;
-                    held_bytes +=
-                        record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-                    max_timestamp = max_timestamp.max(record.timestamp.unwrap_or(NO_TIMESTAMP));
+            let admitted =
+                self.admit(self.unchanged(record, &headers), &mut buffers, record.offset);
+            if let Some(first) = &mut held {
+                if admitted.as_ref().is_ok_and(|it| !it.is_encoded) && first.add(record) {
                     return Ok(());
                 }
-                reusable = None;
-                self.push_first(batch, held_count)?;
+                self.release(batch, held.take())?;
             }
-
-            match transformed? {
-                Transformed::Unchanged => self.push(&unchanged, record),
-                Transformed::Replaced(results) => self.write_results(&results, record),
-            }
+            self.push(&admitted?, record)
         };
         let flow = batch.for_each(&mut |record| match write(record) {
             Ok(()) => ControlFlow::Continue(()),
@@ -203,20 +183,18 @@ impl FetchWriter<'_, '_> {
             return Err(stop);
         }
 
-        let (Some(records), Some(first_offset)) = (reusable, first_offset) else { return Ok(()) };
-        // Some producers leave the header's timestamp wrong, and retention depends on it.
-        let records = CompressedRecords { max_timestamp: max_timestamp.0, ..records };
-        let partition = self.fetched.tp().partition;
-        let is_complete = held_count as i64 == i64::from(records.records_count);
-        if is_complete {
-            let tag = first_offset.get().unsigned_abs();
-            let sent =
-                self.job.send_compressed(self.writer, (&records, held_bytes), partition, tag);
+        if let Some(Held { records, first_offset: Some(first), count, bytes_len }) = &held
+            && *count as i64 == i64::from(records.records_count)
+        {
+            let writer = self.route.target.writer();
+            let partition = self.fetched.tp().partition;
+            let tag = first.get().unsigned_abs();
+            let sent = self.job.send_compressed(writer, (records, *bytes_len), partition, tag);
             if sent.map_err(Stop::Failed)? {
                 return Ok(());
             }
         }
-        self.push_first(batch, held_count)
+        self.release(batch, held)
     }
 
     fn is_worth_reusing(&self, records: &CompressedRecords<'_>) -> bool {
@@ -230,13 +208,14 @@ impl FetchWriter<'_, '_> {
         self.route.keeps_partitions && records.uncompressed_len >= bytes_min
     }
 
-    /// Pushes the first records of a batch, which have passed [`Self::admit`].
-    fn push_first(&mut self, batch: &FetchedBatch<'_>, count: usize) -> Result<(), Stop> {
-        for record in batch.records().take(count) {
-            let record = record.map_err(Stop::Corrupt)?;
-            let headers: Vec<Header<'_>> = record.headers.collect();
-            let unchanged = self.unchanged(&record, &headers);
-            self.push(&unchanged, &record)?;
+    /// Sends the held records of a batch one by one.
+    fn release(&mut self, batch: &FetchedBatch<'_>, held: Option<Held<'_>>) -> Result<(), Stop> {
+        let Some(held) = held else { return Ok(()) };
+        for source in batch.records().take(held.count) {
+            let source = source.map_err(Stop::Corrupt)?;
+            let headers: Vec<Header<'_>> = source.headers.collect();
+            let record = self.unchanged(&source, &headers);
+            self.push(&Admitted { record, is_encoded: false, has_moved: false }, &source)?;
         }
         Ok(())
     }
@@ -246,11 +225,12 @@ impl FetchWriter<'_, '_> {
         results: &[InputRecord<'_>],
         source: &ConsumerRecord<'_>,
     ) -> Result<(), Stop> {
-        let headers: Vec<Vec<Header<'_>>> = results.iter().map(headers_of).collect();
+        let mut parts: Vec<(Vec<Header<'_>>, EncodeBuffers)> =
+            results.iter().map(|result| (headers_of(result), EncodeBuffers::default())).collect();
         let original = self.unchanged(source, &[]);
         let mut admitted = Vec::with_capacity(results.len());
         // A checkpoint cannot lie between two results, so all are checked before one is sent.
-        for (result, headers) in results.iter().zip(&headers) {
+        for (result, (headers, buffers)) in results.iter().zip(&mut parts) {
             let new = NewRecord {
                 key: result.key.as_deref(),
                 value: result.value.as_deref(),
@@ -258,8 +238,7 @@ impl FetchWriter<'_, '_> {
                 timestamp: result.timestamp.map(WallMs).or(original.timestamp),
                 partition: result.partition.and(original.partition),
             };
-            self.admit(&new, source.offset)?;
-            admitted.push(new);
+            admitted.push(self.admit(new, buffers, source.offset)?);
         }
         for new in &admitted {
             self.push(new, source)?;
@@ -267,6 +246,7 @@ impl FetchWriter<'_, '_> {
         Ok(())
     }
 
+    #[inline]
     fn unchanged<'r>(
         &self,
         record: &ConsumerRecord<'r>,
@@ -281,67 +261,72 @@ impl FetchWriter<'_, '_> {
         }
     }
 
-    /// Checks that the target would keep the record and that consumers can decode it.
-    /// `offset` is that of its source.
+    /// `offset` is that of the record's source.
     #[inline]
-    fn admit(&mut self, new: &NewRecord<'_>, offset: Offset) -> Result<(), Stop> {
-        let tp = self.fetched.tp();
-        if let Some(expiry) = self.expiry.as_mut()
-            && let Some(time) = new.timestamp
-            && time < self.oldest_checked
-            && time != NO_TIMESTAMP
-        {
-            let source = Some((self.from, &tp.topic));
-            if let Err(error) = expiry.check(source, (self.to, &self.route.to), time) {
-                let position = (tp.clone(), offset.get().unsigned_abs());
-                lock(self.delivery_state).first_undelivered.get_or_insert(position);
-                return Err(Stop::Failed(not_copied(tp, offset, error)));
-            }
-            self.oldest_checked = time;
+    fn admit<'r>(
+        &mut self,
+        mut record: NewRecord<'r>,
+        buffers: &'r mut EncodeBuffers,
+        offset: Offset,
+    ) -> Result<Admitted<'r>, Stop> {
+        let refused = |error| Stop::Refused(offset, error);
+        let key = record.key;
+        let is_encoded = self.route.target.encode(&mut record, buffers).map_err(refused)?;
+        if is_encoded && record.key != key {
+            record.partition = None;
         }
-
-        if let Some(split_keys) = self.split_keys.as_mut()
-            && let Some(key) = new.key
-        {
-            split_keys.check(tp, key, new.partition.is_none()).map_err(Stop::Failed)?;
-        }
-
-        if let Some(schema_ids) = self.schema_ids.as_mut() {
-            let conflict = schema_ids.conflict(new).map_err(|error| {
-                Stop::Failed(ToolError::from(error).context("cannot compare schema ids"))
-            })?;
-            if let Some(reason) = conflict {
-                return Err(Stop::SchemaConflict(offset, reason));
-            }
-        }
-        Ok(())
+        let has_moved = self.route.keeps_partitions && record.partition.is_none();
+        let origin = Origin::at(self.fetched.tp().partition, offset);
+        self.route.target.admit(&mut record, origin).map_err(refused)?;
+        Ok(Admitted { record, is_encoded, has_moved })
     }
 
     #[inline]
-    fn push(&mut self, new: &NewRecord<'_>, source: &ConsumerRecord<'_>) -> Result<(), Stop> {
-        // Keep the codec. Uncompressed records need more space and may exceed the target's size
-        // limit.
-        self.writer.set_compression(source.batch.compression);
-        let has_moved = self.route.keeps_partitions && new.partition.is_none();
-        let flag = if has_moved { REPARTITIONED } else { 0 };
-        let position = (self.fetched.tp(), source.offset);
-        send(self.job, self.writer, new, position, flag).map_err(Stop::Failed)
+    fn push(&mut self, new: &Admitted<'_>, source: &ConsumerRecord<'_>) -> Result<(), Stop> {
+        let flags = if new.has_moved { REPARTITIONED } else { 0 };
+        let writer = self.route.target.writer();
+        send(self.job, writer, &new.record, (self.fetched.tp(), source), flags)
+            .map_err(Stop::Failed)
     }
 }
 
-/// Passes a record to the job. Its tag is its source offset with the bits of `flags`.
+impl<'b> Held<'b> {
+    fn new(records: CompressedRecords<'b>) -> Held<'b> {
+        // Some producers leave the header's timestamp wrong, and retention depends on it.
+        let records = CompressedRecords { max_timestamp: NO_TIMESTAMP.0, ..records };
+        Held { records, first_offset: None, count: 0, bytes_len: 0 }
+    }
+
+    /// Returns false if compaction has removed a record before this one.
+    #[inline]
+    fn add(&mut self, record: &ConsumerRecord<'_>) -> bool {
+        let first = *self.first_offset.get_or_insert(record.offset);
+        if (record.offset - first).get() != self.count as i64 {
+            return false;
+        }
+        self.count += 1;
+        self.bytes_len += record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+        let timestamp = record.timestamp.unwrap_or(NO_TIMESTAMP);
+        self.records.max_timestamp = self.records.max_timestamp.max(timestamp.0);
+        true
+    }
+}
+
+/// Passes a record to the job. Its tag is the offset of its `source` with the bits of `flags`.
 #[inline]
 pub(super) fn send(
     job: &mut Job<'_>,
     writer: &mut TopicWriter,
     new: &NewRecord<'_>,
-    (tp, offset): (&TopicPartition, Offset),
+    (tp, source): (&TopicPartition, &ConsumerRecord<'_>),
     flags: u64,
 ) -> Result<(), ToolError> {
-    let Err(error) = job.send(writer, new, offset.get().unsigned_abs() | flags)? else {
+    // Keep the codec. Uncompressed records need more space and may exceed the target's size limit.
+    writer.set_compression(source.batch.compression);
+    let Err(error) = job.send(writer, new, source.offset.get().unsigned_abs() | flags)? else {
         return Ok(());
     };
-    let message = format!("{tp} offset {offset}: {error}");
+    let message = format!("{tp} offset {}: {error}", source.offset);
     let PushError::TooLarge { bytes_len, bytes_max } = error else {
         return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
     };
@@ -350,22 +335,4 @@ pub(super) fn send(
 
 fn headers_of<'r>(record: &'r InputRecord<'_>) -> Vec<Header<'r>> {
     record.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect()
-}
-
-/// Returns the error for a record that did not pass the [`ExpiryCheck`].
-fn not_copied(tp: &TopicPartition, offset: Offset, error: ToolError) -> ToolError {
-    let error = error.context(format!("cannot copy {tp} from offset {offset}"));
-    if !matches!(error.kind, ToolErrorKind::RecordExpired) {
-        return error;
-    }
-    error.hint("give the target retention.ms=-1, or copy anyway with --allow-loss")
-}
-
-/// Returns the error for a record whose schema id may mean another schema in the target.
-fn schema_conflict(tp: &TopicPartition, offset: Offset, reason: &str) -> ToolError {
-    let message = format!("cannot copy {tp} from offset {offset}: {reason}");
-    ToolError::new(ToolErrorKind::SchemaConflict, message).hint(
-        "give them the target's ids with 'topic copy --to', --registry and --to-registry, or pass \
-         --keep-schema-ids and decode them with the source's registry",
-    )
 }

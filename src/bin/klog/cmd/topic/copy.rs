@@ -10,8 +10,8 @@ mod transform;
 
 use std::time::Instant;
 
+use anyhow::Context as _;
 use klog::client::{ClientError, ErrorCode};
-use klog::internal::tools::CancellationToken;
 use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::internal::tools::copy::{Copier, CopyOutcome, Transform};
 use klog::internal::tools::read::pipeline::Map;
@@ -27,23 +27,17 @@ use self::target::{APPEND_HINT, NewTarget};
 use self::transform::{RecordTransform, Registries};
 use super::filter::Filter;
 use crate::cmd::pipeline;
+use crate::cmd::serializer::RAW;
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals;
-use crate::session;
-
-/// The ACLs that copying needs, here and in `klog mirror`.
-pub const COPY_ACLS: &[(Resource, &str)] = &[
-    (Resource::Topic, "read describe-configs"),
-    (Resource::Group, "read"),
-    (Resource::Txn, "write"),
-];
-pub const COPY_ACL_NOTE: &str = " (on the source); the target needs 'create write', and for a \
-     mirror also 'read alter alter-configs'; a copy with --txn needs 'create read write' on the \
-     prefix __klog-progress-";
+use crate::session::{self, registry};
+use klog::internal::registry::RegistryClient;
+use klog::internal::schema::Scalars;
+use klog::internal::tools::write::target::Subjects;
 
 pub fn command() -> Subcommand {
     Subcommand::new("copy", "Copy or transform a topic, also to another cluster", run)
@@ -54,7 +48,8 @@ pub fn command() -> Subcommand {
              configs, except those that would replace or reject timestamps.\n\n\
              With --txn, each record is copied exactly once, even if the copy is stopped, killed \
              or repeated. The source offsets are committed in the same transactions as the \
-             records, to the topic __klog-progress-ID of the target cluster, and never expire. \
+             records, to a topic of the target cluster, and never expire. Its name starts with \
+             __klog-progress-, unless --progress-topic gives another. \
              Within one cluster, the group ID gets them too. Use a different ID for each target. \
              A later run must repeat the same filters and --map.\n\n\
              The copy fails if the source lost records in an unclean leader election, even if the \
@@ -75,13 +70,20 @@ pub fn command() -> Subcommand {
                 "Copy to the cluster 'dev', without a field",
             ),
         ])
-        .acls(COPY_ACLS)
-        .topic_acl_note(COPY_ACL_NOTE)
+        .acls(&[(Resource::Topic, "read"), (Resource::Group, "read"), (Resource::Txn, "write")])
+        .topic_acl_note(
+            " (on the source, and 'describe-configs' to copy its configs); the target needs 'create \
+             write', and with --txn its progress topic needs 'create read write'",
+        )
         .complete("from", Names::Topics)
 }
 
-fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
+fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
+    // Only a part without any schema flag gets the schema of the target's subject.
+    let encodes = [args.key_schema.is_none(), args.value_schema.is_none()];
+    args.key_schema.take_if(|schema| schema == RAW);
+    args.value_schema.take_if(|schema| schema == RAW);
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let from = name(&args.from)?;
     let to = name(&args.to)?;
@@ -100,6 +102,7 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut filter = transform::parse_filter(&args, ctx)?;
     check_range(&args, &filter)?;
     let registries = Registries::find(&args, ctx, target_ctx.as_ref())?;
+    let subjects = find_subjects(&args, encodes, target_ctx.as_ref().unwrap_or(ctx))?;
 
     let clusters = Clusters::connect(&args, ctx, target_ctx.as_ref())?;
     let source = clusters.source.block_on(clusters.source.client.refresh_topic(&from, false));
@@ -112,11 +115,14 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         progress_topic: progress_topic.as_ref(),
         range: filter.range,
         filter_hash: filter.hash,
+        released_filter_hash: filter.released_hash,
         edits_keys: filter.pipeline.map.is_some() || registries.are_different(),
         merges_keys: filter.pipeline.map.as_ref().is_some_and(Map::names_key),
         copies_records: !args.no_records,
         follows: args.follow,
         allows_loss: args.safety.allow_loss,
+        names_partitioner: ctx.connection.property("partitioner").is_some(),
+        subjects: subjects.as_ref(),
         schema_ids: registries.schema_ids,
         timeout: args.safety.wait.timeout(),
     };
@@ -161,10 +167,35 @@ fn run(args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let target = match new_target {
         Some(new_target) => new_target.create(&clusters, &args)?,
-        None => plan.existing_target.clone().expect("a target is new or exists"),
+        None => target::reuse(&clusters, &args, &plan)?,
     };
+    let has_deletions = transform.as_ref().is_some_and(|it| it.deletions.is_some());
+    if has_deletions && args.txn.is_some() && !plan.resumes && !args.append {
+        let context =
+            format!("cannot read '{to}', whose keys a later run needs for its tombstones");
+        plan.check_readable(&target).context(context)?;
+    }
     let total = plan.start(&mut copier, &target).map_err(explain)?;
-    copy_records(&mut plan, copier, transform, &shutdown, (params, total), out)
+    copy_records(&mut plan, copier, transform, (params, total), out)
+}
+
+/// Returns how to encode records for the subjects of the target, if its registry is known.
+fn find_subjects(
+    args: &CopyArgs,
+    [encodes_keys, encodes_values]: [bool; 2],
+    target_ctx: &Context,
+) -> anyhow::Result<Option<Subjects>> {
+    if args.keep_schema_ids || args.no_records {
+        return Ok(None);
+    }
+    let url =
+        if args.to_cluster.is_some() { &args.to_registry } else { &args.filter.pipeline.registry };
+    let subjects = registry::find(target_ctx, url.as_deref())?.map(subjects_of);
+    Ok(subjects.map(|subjects| Subjects { encodes_keys, encodes_values, ..subjects }))
+}
+
+pub fn subjects_of(registry: RegistryClient) -> Subjects {
+    Subjects { registry, encodes_keys: true, encodes_values: true, scalars: Scalars::Typed }
 }
 
 fn check_range(args: &CopyArgs, filter: &Filter) -> Result<(), Failure> {
@@ -206,7 +237,6 @@ fn copy_records<'a>(
     plan: &mut CopyPlan<'a>,
     mut copier: Copier<'a>,
     mut transform: Option<RecordTransform<'_>>,
-    shutdown: &CancellationToken,
     (params, total): (CopyParams<'_>, i64),
     out: Output,
 ) -> anyhow::Result<()> {
@@ -216,7 +246,7 @@ fn copy_records<'a>(
     let mut progress = out.progress("copied", expected, Unit::Records);
 
     let stage = transform.as_mut().map(|transform| transform as &mut dyn Transform);
-    let copied = plan.run(&mut copier, stage, &shutdown, &mut |stored| progress.set(stored));
+    let copied = plan.run(&mut copier, stage, &mut |stored| progress.set(stored));
     progress.clear();
     let totals = copier.totals();
     copier.close();
@@ -270,7 +300,7 @@ fn describe_leftovers(to: &TopicName, txn: Option<&str>, stored_count: u64) -> S
              transaction and resume"
         ),
         (None, 0) => format!(
-            "{to} was kept and may contain records from this run; --append would duplicate them"
+            "{to} was kept; the copy can run again, unless {to} has a record that was not acknowledged"
         ),
         (None, _) => {
             format!(

@@ -5,13 +5,15 @@ use std::time::Instant;
 use klog::client::{Acks, ClientError};
 use klog::internal::records::text::list_of;
 use klog::internal::tools::CancellationToken;
-use klog::internal::tools::copy::redrive::{Redrive, RedriveCount, RedriveOutcome, RedriveParams};
+use klog::internal::tools::copy::redrive::{
+    Redrive, RedriveCount, RedriveOutcome, RedriveParams, RedriveRules,
+};
 use klog::internal::tools::log_end;
 use klog::types::TopicName;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::copy::SourceWaitArgs;
+use super::copy::{SourceWaitArgs, subjects_of};
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
 use crate::cmd::pipeline::narrow;
@@ -21,7 +23,7 @@ use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Row, count_of, or_dash};
 use crate::output::{Output, Unit};
 use crate::process::signals;
-use crate::session::Session;
+use crate::session::{Session, registry};
 
 #[derive(clap::Args)]
 struct RedriveArgs {
@@ -42,6 +44,12 @@ struct RedriveArgs {
     /// Also replace newer state in a compacted target
     #[arg(long)]
     overwrite: bool,
+    /// Send even if the target would misplace records
+    ///
+    /// Keys then follow a named partitioner, and records that go to another topic are not encoded
+    /// with its subjects. A start offset that was deleted is only a warning.
+    #[arg(long, hide_short_help = true)]
+    allow_loss: bool,
     /// Store which records were sent in this topic
     ///
     /// It is created if it is missing, and its name is also the transactional id. Every run must
@@ -168,6 +176,11 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let to = args.to.as_deref().map(name).transpose()?;
     let progress_topic = args.progress_topic.as_deref().map(name).transpose()?;
 
+    let registry = match &to {
+        Some(_) => registry::find(ctx, args.filter.pipeline.registry.as_deref())?,
+        None => None,
+    };
+
     let session = connect(ctx)?;
     let only = narrow(&mut filter.pipeline, &session, topic.as_str())?;
     let partitions = only.map(|partition| Partitions::from([partition])).or(args.partitions);
@@ -187,6 +200,11 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         again: args.again,
         overwrite: args.overwrite,
         progress_topic,
+        rules: RedriveRules {
+            allows_loss: args.allow_loss,
+            names_partitioner: ctx.connection.property("partitioner").is_some(),
+            subjects: registry.map(subjects_of),
+        },
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
     if !out.json {
@@ -210,7 +228,12 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         )
     };
 
-    let failures = failures_of(&outcome, args.again);
+    let mut failures = failures_of(&outcome, args.again);
+    match &plan.gap {
+        Some(gap) if args.allow_loss => out.warn(&gap.message),
+        Some(gap) => failures.push(gap.into()),
+        None => {}
+    }
     if out.json {
         out.print_json(&RedriveResult::new(&topic, &plan, &outcome, &failures, out))?;
     } else {
@@ -280,6 +303,11 @@ fn failures_of(outcome: &RedriveOutcome, again: bool) -> Vec<Failure> {
             "run the command again to resume"
         };
         failures.push(Failure::interrupted("interrupted before all records were sent").hint(hint));
+    }
+    if outcome.deleted > 0 {
+        let message =
+            format!("{} deleted since the preview", count_of(outcome.deleted, "selected record"));
+        failures.push(Failure::failed(Code::SourceGap, message));
     }
     if outcome.held_back > 0 {
         let message = format!(

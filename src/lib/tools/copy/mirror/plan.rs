@@ -1,13 +1,14 @@
 //! The dry run of a mirror.
 
-use super::topics::{TopicSpec, partition_count};
-use super::validate::{Purpose, Validation};
+use super::topics::partition_count;
+use super::validate::Validation;
 use super::{Checkpoints, Configs, Mirror, Skipped};
 use crate::client::{AlterOp, Cluster, GroupKind, TopicInfo, concurrently, try_concurrently};
 use crate::records::error::Context as _;
 use crate::tools::ToolError;
 use crate::tools::admin::lag::share_group_error;
 use crate::tools::offsets::{self, Watermarks};
+use crate::tools::write::create::{Probe, TopicSpec};
 use crate::types::{CollectMap as _, OrderBy as _, TopicPartition};
 
 /// One finding of [`Mirror::plan`].
@@ -141,12 +142,8 @@ impl Mirror<'_> {
     ) -> Result<Configs, ToolError> {
         let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
         let spec = self.describe_source(topic, target).await.with_context(|| in_the("source"))?;
-        let mut set = self
-            .validate(topic, spec, target.topics.get(&topic.name), validation)
-            .await
-            .with_context(|| in_the("target"))?;
-        set.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
-        Ok(set)
+        let validated = self.validate(topic, spec, target.topics.get(&topic.name), validation);
+        validated.await.with_context(|| in_the("target"))
     }
 
     /// Sends the requests of a run with `validate_only`.
@@ -158,8 +155,7 @@ impl Mirror<'_> {
         validation: &Validation,
     ) -> Result<Configs, ToolError> {
         let Some(existing) = existing else {
-            self.validate_create(topic, &mut spec.new, validation, Purpose::DryRun).await?;
-            return Ok(spec.new.configs);
+            return self.validate_create(topic, &mut spec, validation, Probe::Exact).await;
         };
         if existing.partitions.len() < topic.partitions.len() {
             self.to
@@ -169,7 +165,7 @@ impl Mirror<'_> {
                 .await?;
         }
         let changes = self.plan_changes(topic, &mut spec, existing).await?;
-        self.alter(&topic.name, &changes, true).await?;
+        let changes = self.creator.alter(topic.name.as_str(), changes, true).await?;
         Ok(changes
             .into_iter()
             .filter_map(

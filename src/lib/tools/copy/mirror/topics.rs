@@ -1,21 +1,21 @@
 //! Creates target topics and keeps their partition counts and configs in sync with the source.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::validate::Purpose;
 use super::{Checkpoints, Configs, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
-    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ErrorCode,
-    Isolation, NewTopic, TopicInfo, try_concurrently,
+    AlterOp, Client, ClientError, Cluster, ErrorCode, Isolation, NewTopic, TopicInfo,
+    try_concurrently,
 };
 use crate::records::text::shell_quote;
 use crate::tools::admin::retention::compacts;
 use crate::tools::admin::topic_config::{
     CLEANUP_POLICY, affects_retention, effective_after, lower_limits, overrides, retains_less,
 };
-use crate::tools::copy::{check_schema_conflicts, target};
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{self, Watermarks};
+use crate::tools::write::create::{self, ConfigChanges, Inherited, Probe, TopicSpec, to_list};
+use crate::tools::write::target::check_schema_conflicts;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, OrderBy as _, TopicName};
 
@@ -26,15 +26,6 @@ const CONFIG_SYNC_TOPICS_MAX: usize = 20;
 enum Side {
     Source,
     Target,
-}
-
-/// What a target topic is made from.
-#[derive(Default)]
-pub(super) struct TopicSpec {
-    /// All configs of the source topic. Empty if the source cannot describe them.
-    pub sources: Vec<ConfigEntry>,
-    /// The target topic with the overrides that it needs.
-    pub new: NewTopic,
 }
 
 impl Mirror<'_> {
@@ -67,7 +58,7 @@ impl Mirror<'_> {
             if !is_new(topic) {
                 return Ok(());
             }
-            self.validate_create(topic, &mut spec.new, &validation, Purpose::Create).await
+            self.validate_create(topic, spec, &validation, Probe::OnePartition).await.map(drop)
         })?;
 
         // Reset the checkpoints before creating the topic. In the opposite order, a crash in
@@ -79,7 +70,7 @@ impl Mirror<'_> {
         let topics = self.for_all(Side::Target, topics, async |topic, spec| {
             let existing = match target.topics.get(&topic.name) {
                 Some(existing) => existing.clone(),
-                None => self.new_target(topic, &spec.new, &created).await?,
+                None => self.new_target(topic, spec, &created).await?,
             };
             self.prepare_topic(topic, spec, &existing).await
         })?;
@@ -132,17 +123,13 @@ impl Mirror<'_> {
         topic: &TopicInfo,
         target: &Cluster,
     ) -> Result<TopicSpec, ClientError> {
-        let sources = target::source_configs(self.from.client, &topic.name).await?;
-        let mut new = NewTopic {
-            name: topic.name.to_string(),
-            partitions: Some(partition_count(topic)),
-            replicas: self.options.replicas,
-            ..NewTopic::default()
-        };
+        let sources = create::source_configs(self.from.client, &topic.name).await?;
+        let mut spec = TopicSpec::new(topic, sources, &topic.name);
+        spec.new.replicas = self.options.replicas;
         if !target.topics.contains_key(&topic.name) {
-            new.configs = target::new_target_configs(&topic.name, &sources, &[], self.reporter);
+            spec.inherit(topic, Inherited::InOtherCluster, self.reporter);
         }
-        Ok(TopicSpec { sources, new })
+        Ok(spec)
     }
 
     /// Fails if mirroring `topic` would overwrite a schema in the target's registry.
@@ -192,10 +179,7 @@ impl Mirror<'_> {
         &self,
         topics: impl Iterator<Item = &NewTopic>,
     ) -> Result<BTreeSet<String>, ClientError> {
-        let mut topics: Vec<NewTopic> = topics.cloned().collect();
-        for new in &mut topics {
-            new.configs.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
-        }
+        let topics: Vec<NewTopic> = topics.cloned().collect();
         let results = match self.to.client.admin().create_topics(&topics, false).await {
             Err(error) if !error.is_retriable() => Vec::new(),
             results => results?,
@@ -204,45 +188,32 @@ impl Mirror<'_> {
     }
 
     /// Waits for a new target topic. One that is not among those `created` gets another attempt,
-    /// without the configs that the target does not support.
+    /// without the configs that the target rejects.
     async fn new_target(
         &self,
         topic: &TopicInfo,
-        new: &NewTopic,
+        spec: &TopicSpec,
         created: &BTreeSet<String>,
-    ) -> Result<TopicInfo, ClientError> {
+    ) -> Result<TopicInfo, ToolError> {
         let client = self.to.client;
-        if !created.contains(&new.name)
-            && let Err(error) = self.create(new, false).await
+        if !created.contains(&spec.new.name)
+            && let Err(error) = self.creator.create(spec).await
         {
-            if error.code() != Some(ErrorCode::TopicAlreadyExists) {
+            if error.client_error().and_then(ClientError::code)
+                != Some(ErrorCode::TopicAlreadyExists)
+            {
                 return Err(error);
             }
             // A retried request or another client created it. Either way it has no checkpoints.
             self.had_records.borrow_mut().remove(&topic.name);
-            return client.wait_for_topic(&topic.name, 1).await;
+            return Ok(client.wait_for_topic(&topic.name, 1).await?);
         }
         self.had_records.borrow_mut().insert(topic.name.clone(), false);
-        client.wait_for_topic(&topic.name, topic.partitions.len()).await
-    }
-
-    /// Returns the replication factor, if the broker reports it.
-    pub(super) async fn create(
-        &self,
-        new: &NewTopic,
-        validate_only: bool,
-    ) -> Result<Option<i16>, ClientError> {
-        self.with_supported(&new.configs, async |configs| {
-            let mut outcomes = self
-                .to
-                .client
-                .admin()
-                .create_topics(&[NewTopic { configs, ..new.clone() }], validate_only)
-                .await?;
-            let created = outcomes.pop().map(|(_, outcome)| outcome).transpose()?;
-            Ok(created.and_then(|created| created.replicas))
-        })
-        .await
+        let created = client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
+        if spec.sources.is_empty() {
+            self.creator.override_defaults(spec).await?;
+        }
+        Ok(created)
     }
 
     /// Gives the target topic the partition count and configs of the source topic.
@@ -261,7 +232,7 @@ impl Mirror<'_> {
                 .await?;
             client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
         }
-        Ok(self.alter(&topic.name, &changes, false).await?)
+        self.creator.alter(topic.name.as_str(), changes, false).await.map(drop)
     }
 
     /// Sets the overrides of `spec` to those that an existing target needs, and returns the changes
@@ -274,15 +245,15 @@ impl Mirror<'_> {
         topic: &TopicInfo,
         spec: &mut TopicSpec,
         existing: &TopicInfo,
-    ) -> Result<BTreeMap<String, AlterOp>, ToolError> {
+    ) -> Result<ConfigChanges, ToolError> {
         let name = &topic.name;
-        let targets = self.describe_target(name).await?;
+        let targets = self.creator.describe(name.as_str()).await?;
         if spec.sources.is_empty() || (targets.is_empty() && !spec.new.configs.is_empty()) {
             // The topic keeps the configs with which it was created.
-            return Ok(BTreeMap::new());
+            return Ok(ConfigChanges::new());
         }
         let applied = self.applied_configs(name);
-        let wanted = target::target_configs(&spec.sources, &targets, &applied);
+        let wanted = create::target_configs(&spec.sources, &targets, &applied);
         let mut before = overrides(&targets);
         before.retain(|name, value| wanted.contains_key(name) || applied.get(name) == Some(value));
 
@@ -296,13 +267,13 @@ impl Mirror<'_> {
         let changes = self.changes(name, &before, &wanted).await?;
 
         if !self.options.allows_loss {
-            let after = effective_after(&targets, &to_alter_configs(changes.clone()));
-            target::check_key_partitions(topic, existing, &after)?;
+            let after = effective_after(&targets, &to_list(&changes));
+            create::check_key_partitions(topic, existing, &after)?;
             if compacts(&after) && existing.partitions.len() < topic.partitions.len() {
                 self.check_growth(topic).await?;
             }
             let source = (topic, spec.sources.as_slice());
-            target::check_lossless(&self.loss, source, after, topic.partitions.len()).await?;
+            create::check_lossless(&self.loss, source, after, topic.partitions.len()).await?;
         }
         for (entry, target, source) in lower_limits(&targets, &spec.sources) {
             let config = &entry.name;
@@ -334,17 +305,6 @@ impl Mirror<'_> {
             .hint("delete the target topic first, or copy anyway with --allow-loss"))
     }
 
-    /// Returns all configs of a target topic, or none if the broker refuses to describe them.
-    async fn describe_target(&self, topic: &TopicName) -> Result<Vec<ConfigEntry>, ClientError> {
-        let admin = self.to.client.admin();
-        // A broker may not know a new topic yet.
-        let attempt = || admin.topic_configs(topic.as_str());
-        match self.to.client.retry("DescribeConfigs", attempt).await {
-            Err(error) if !error.is_retriable() => Ok(Vec::new()),
-            entries => entries,
-        }
-    }
-
     /// Returns whether the target topic is empty, or `None` if a request fails.
     async fn is_empty(&self, topic: &TopicName) -> Option<bool> {
         let tps = offsets::list_partitions(self.to.client, topic.as_str(), None).await.ok()?;
@@ -359,7 +319,7 @@ impl Mirror<'_> {
     async fn protect_existing_records(
         &self,
         topic: &TopicName,
-        changes: &mut BTreeMap<String, AlterOp>,
+        changes: &mut ConfigChanges,
     ) -> Result<(), ClientError> {
         if self.had_records.borrow().get(topic) != Some(&true)
             || !changes.keys().any(|name| affects_retention(name))
@@ -412,7 +372,7 @@ impl Mirror<'_> {
         topic: &TopicName,
         before: &Configs,
         now: &Configs,
-    ) -> Result<BTreeMap<String, AlterOp>, ClientError> {
+    ) -> Result<ConfigChanges, ClientError> {
         let set = now.iter().filter(|(name, value)| before.get(*name) != Some(*value));
         let set = set.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())));
         let unset = before
@@ -430,8 +390,8 @@ impl Mirror<'_> {
         &self,
         topic: &TopicName,
         before: &Configs,
-    ) -> Result<Configs, ClientError> {
-        let sources = self.from.wait(target::source_configs(self.from.client, topic))?;
+    ) -> Result<Configs, ToolError> {
+        let sources = self.from.wait(create::source_configs(self.from.client, topic))?;
         if sources.is_empty() {
             return Ok(before.clone());
         }
@@ -440,58 +400,11 @@ impl Mirror<'_> {
                 Err(error) if !error.is_retriable() => Vec::new(),
                 entries => entries?,
             };
-            let now = target::target_configs(&sources, &targets, before);
+            let now = create::target_configs(&sources, &targets, before);
             let changes = self.changes(topic, before, &now).await?;
-            self.alter(topic, &changes, false).await?;
+            self.creator.alter(topic.as_str(), changes, false).await?;
             Ok(now)
         })
-    }
-
-    pub(super) async fn alter(
-        &self,
-        topic: &TopicName,
-        changes: &BTreeMap<String, AlterOp>,
-        validate_only: bool,
-    ) -> Result<(), ClientError> {
-        self.with_supported(changes, async |changes| {
-            let changes = to_alter_configs(changes);
-            if changes.is_empty() {
-                return Ok(());
-            }
-            self.to
-                .client
-                .admin()
-                .alter_configs(&ConfigResource::topic(topic.as_str()), &changes, validate_only)
-                .await
-        })
-        .await
-    }
-
-    /// Runs `work`, retrying without each config that the target does not support. Brokers name one
-    /// at a time, in the error message.
-    async fn with_supported<T: Clone, R>(
-        &self,
-        topic_configs: &BTreeMap<String, T>,
-        work: impl AsyncFn(BTreeMap<String, T>) -> Result<R, ClientError>,
-    ) -> Result<R, ClientError> {
-        loop {
-            let mut known = topic_configs.clone();
-            known.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
-            let error = match work(known.clone()).await {
-                Ok(result) => return Ok(result),
-                Err(error) => error,
-            };
-            let named = target::unknown_config(&error);
-            let Some(name) = named.filter(|name| known.contains_key(*name)) else {
-                return Err(error);
-            };
-            let is_new = self.unsupported_configs.borrow_mut().insert(name.to_owned());
-            if is_new {
-                self.reporter.warn(&format!(
-                    "the target does not support config {name}; mirroring topics without it"
-                ));
-            }
-        }
     }
 
     /// Applies source config changes for the next topics in round-robin order, starting with the
@@ -504,14 +417,15 @@ impl Mirror<'_> {
             match self.sync_topic_configs(&topic, &before) {
                 Ok(now) => queue.push_back((topic, now)),
                 // The copier detects deleted topics.
-                Err(error) if is_unknown_topic(&error) => queue.push_back((topic, before)),
+                Err(error) if error.client_error().is_some_and(is_unknown_topic) => {
+                    queue.push_back((topic, before))
+                }
                 Err(error) => {
                     // Retry later, in case the permission is granted.
                     queue.push_back((topic.clone(), before));
                     self.skip_unless_retriable(
                         Skipped::Topic(topic.clone()),
-                        ToolError::from(error)
-                            .context(format!("cannot sync configs of topic '{topic}'")),
+                        error.context(format!("cannot sync configs of topic '{topic}'")),
                     )?;
                 }
             }
@@ -540,10 +454,6 @@ impl Mirror<'_> {
             .borrow_mut()
             .extend(left.into_iter().filter(|(_, topic_configs)| !topic_configs.is_empty()));
     }
-}
-
-fn to_alter_configs(changes: BTreeMap<String, AlterOp>) -> Vec<AlterConfig> {
-    changes.into_iter().map(|(name, op)| AlterConfig { name, op }).collect()
 }
 
 /// Returns the effective values of the configs that affect retention.

@@ -11,7 +11,8 @@ use tokio::sync::OnceCell;
 
 use super::{Configs, Mirror};
 use crate::client::{ClientError, Cluster, ErrorCode, NewTopic, TopicInfo, Topics};
-use crate::tools::copy::target;
+use crate::tools::write::create::{Probe, TopicSpec};
+use crate::tools::write::job::replicas_of;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::TopicName;
 
@@ -19,19 +20,15 @@ use crate::types::TopicName;
 /// count and the configs.
 type Shape = (i16, Option<(Option<i32>, Configs)>);
 
+/// The replication factor to request, or `None` for the target's default, and the overrides that
+/// the target accepts.
+type Accepted = (Option<i16>, Configs);
+
 /// Validation results for the topics that the target does not list.
 pub(super) struct Validation {
     /// The topics that do not exist, and whose names the client may use.
     absent: BTreeSet<TopicName>,
-    /// The replication factor to request for each shape. `None` is the target's default.
-    factors: RefCell<BTreeMap<Shape, Rc<OnceCell<Option<i16>>>>>,
-}
-
-/// Whether a validation is followed by the creation, which finds the other faults of a topic.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Create,
-    DryRun,
+    results: RefCell<BTreeMap<Shape, Rc<OnceCell<Accepted>>>>,
 }
 
 impl Mirror<'_> {
@@ -45,7 +42,7 @@ impl Mirror<'_> {
             .map(|topic| topic.name.clone())
             .filter(|name| !target.topics.contains_key(name))
             .collect();
-        let mut validation = Validation { absent: BTreeSet::new(), factors: RefCell::default() };
+        let mut validation = Validation { absent: BTreeSet::new(), results: RefCell::default() };
         if names.is_empty() {
             return Ok(validation);
         }
@@ -74,70 +71,44 @@ impl Mirror<'_> {
         Ok(validation)
     }
 
-    /// Checks that the target accepts the topic. Without `--replicas`, raises its replication
-    /// factor from the target's default towards the source's, as far as the target allows.
+    /// Checks that the target accepts the topic, and chooses its replication factor. After
+    /// [`Probe::Exact`], returns the overrides that it would get.
     pub(super) async fn validate_create(
         &self,
         topic: &TopicInfo,
-        new: &mut NewTopic,
+        spec: &mut TopicSpec,
         validation: &Validation,
-        purpose: Purpose,
-    ) -> Result<(), ToolError> {
-        // A partition lists more replicas while it is reassigned.
-        let counts = topic.partitions.iter().map(|partition| partition.replicas.len());
-        let source = counts.min().and_then(|count| i16::try_from(count).ok()).unwrap_or(1);
-        let validate = || self.choose_factor(new.clone(), source, purpose);
-        if !validation.absent.contains(&topic.name) {
-            new.replicas = validate().await?;
-            return Ok(());
+        probe: Probe,
+    ) -> Result<Configs, ToolError> {
+        let source = replicas_of(topic).unwrap_or(1);
+        let mut result: Rc<OnceCell<Accepted>> = Rc::default();
+        if validation.absent.contains(&topic.name) {
+            let NewTopic { partitions, configs, .. } = &spec.new;
+            let details = (probe == Probe::Exact).then(|| (*partitions, configs.clone()));
+            result =
+                Rc::clone(validation.results.borrow_mut().entry((source, details)).or_default());
         }
-
-        let details = (purpose == Purpose::DryRun).then(|| (new.partitions, new.configs.clone()));
-        let factor =
-            Rc::clone(validation.factors.borrow_mut().entry((source, details)).or_default());
-        new.replicas = *factor.get_or_try_init(validate).await?;
-        Ok(())
-    }
-
-    /// Validates a topic, and returns the replication factor to request.
-    async fn choose_factor(
-        &self,
-        mut new: NewTopic,
-        source: i16,
-        purpose: Purpose,
-    ) -> Result<Option<i16>, ToolError> {
-        let partitions = new.partitions;
-        if purpose == Purpose::Create {
-            new.partitions = Some(1);
-        }
-        let mut checked = self.create(&new, true).await;
-        // A policy may require more partitions.
-        let code = checked.as_ref().err().and_then(ClientError::code);
-        if new.partitions != partitions
-            && matches!(code, Some(ErrorCode::PolicyViolation | ErrorCode::InvalidPartitions))
-        {
-            new.partitions = partitions;
-            checked = self.create(&new, true).await;
-        }
-
-        let default = match checked {
-            Err(error) if error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                let failure = ToolError::new(
-                    ToolErrorKind::TopicHidden,
-                    "the topic exists but was not listed",
-                );
-                return Err(failure.hint(format!(
+        let validate = async || {
+            let configs = self.creator.validate(spec, source, probe).await;
+            configs.map(|configs| (spec.new.replicas, configs))
+        };
+        match result.get_or_try_init(validate).await.cloned() {
+            Ok((replicas, configs)) => {
+                spec.new.replicas = replicas;
+                Ok(configs)
+            }
+            Err(error)
+                if error.client_error().and_then(ClientError::code)
+                    == Some(ErrorCode::TopicAlreadyExists) =>
+            {
+                let message = "the topic exists but was not listed";
+                Err(ToolError::new(ToolErrorKind::TopicHidden, message).hint(format!(
                     "it was just created, or you are not authorized to describe it; check with: \
                      klog acl list{}",
                     self.options.target_args
-                )));
+                )))
             }
-            checked => checked?.unwrap_or(1),
-        };
-        if new.replicas.is_none() {
-            let validate = async |candidate: &NewTopic| self.create(candidate, true).await;
-            target::raise_replicas(&mut new, default, source, validate).await?;
+            Err(error) => Err(error),
         }
-        Ok(new.replicas)
     }
 }

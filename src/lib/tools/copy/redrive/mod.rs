@@ -4,13 +4,13 @@
 //! record, without writing anything. [`Redrive::send`] reads the selected offsets again and sends
 //! them in transactions, together with the updates of the ledger.
 
+mod destination;
 mod headers;
 mod ledger;
 mod newer_state;
 mod originals;
 mod plan;
 mod send;
-mod target;
 
 use std::collections::BTreeSet;
 
@@ -20,12 +20,13 @@ use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
 use crate::tools::read::blocking::read_records;
 use crate::tools::write::job::ProgressStore;
+use crate::tools::write::target::Subjects;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+use destination::Destination;
 pub(crate) use headers::{ErrorHeaders, is_error_header};
 use ledger::OffsetSet;
 use newer_state::{LetterId, NewerState};
-use target::Target;
 
 /// Which dead letters to send, and where.
 #[derive(Clone, Debug)]
@@ -46,6 +47,19 @@ pub struct RedriveParams {
     pub overwrite: bool,
     /// Replaces the default topic of the ledger.
     pub progress_topic: Option<TopicName>,
+    /// What the guards of the targets need to know.
+    pub rules: RedriveRules,
+}
+
+/// The parts of [`TargetRules`](crate::tools::write::target::TargetRules) that apply to a redrive.
+#[derive(Clone, Debug, Default)]
+pub struct RedriveRules {
+    /// Whether the user accepts records that compaction or consumers would treat wrongly.
+    pub allows_loss: bool,
+    /// Whether the user has named the partitioner.
+    pub names_partitioner: bool,
+    /// Set if the schema registry is known.
+    pub subjects: Option<Subjects>,
 }
 
 impl RedriveParams {
@@ -68,11 +82,13 @@ pub struct Redrive {
     pub outdated: u64,
     /// The topics that are read besides the dead-letter topic and its ledger, sorted.
     pub also_read: Vec<TopicName>,
+    /// Names the dead letters from the given start offset on that were deleted, if there are any.
+    pub gap: Option<ToolError>,
     /// The offset before which the plan ends, by partition index.
     pub ends: Vec<Offset>,
     params: RedriveParams,
     source: TopicInfo,
-    targets: Vec<Target>,
+    targets: Vec<Destination>,
     newer_state: NewerState,
     /// By partition index. The sets may include offsets without a record.
     selected: Vec<OffsetSet>,
@@ -99,6 +115,8 @@ pub struct RedriveOutcome {
     pub already_sent: u64,
     /// The number of records that were not sent because they may replace newer state.
     pub held_back: u64,
+    /// The number of selected records that retention or a trim has deleted since the plan.
+    pub deleted: u64,
     /// False if the run was cancelled.
     pub is_complete: bool,
 }
@@ -117,7 +135,13 @@ impl Redrive {
     /// Returns the outcome of a run that sends nothing.
     pub fn outcome_before_sending(&self) -> RedriveOutcome {
         let held_back = if self.params.overwrite { 0 } else { self.outdated };
-        RedriveOutcome { sent: 0, already_sent: self.already_sent, held_back, is_complete: true }
+        RedriveOutcome {
+            sent: 0,
+            already_sent: self.already_sent,
+            held_back,
+            deleted: 0,
+            is_complete: true,
+        }
     }
 
     /// Returns the name of a dead letter's target, which may be invalid.

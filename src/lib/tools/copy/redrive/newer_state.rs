@@ -13,7 +13,7 @@ use super::read_records;
 use crate::client::Isolation;
 use crate::client::NewRecord;
 use crate::records::binary_headers::number;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, TopicPartition};
 

@@ -8,7 +8,7 @@ use super::{is_reserved, missing_original};
 use crate::client::{Consumer, ConsumerRecord, Header, Isolation, NewRecord, TimestampType};
 use crate::records::binary_headers::number;
 use crate::tools::admin::topic_config::{try_describe, value_in};
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::tools::read::source::Source;
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::destination::{Destination, admit};
 use super::headers::ErrorHeaders;
 use super::ledger::{Ledger, OffsetSet};
 use super::newer_state::{LetterId, NewerState};
 use super::originals::{Contents, Originals};
-use super::target::Target;
 use super::{
     Redrive, RedriveCount, RedriveParams, at_record, cannot_redrive, index_of, read_records,
     recorded_partition, remove_letters,
@@ -18,8 +18,10 @@ use crate::records::binary_headers::number;
 use crate::records::filter::Predicate;
 use crate::records::record::{HeaderView, RecordView};
 use crate::records::text::{count_of, excerpt};
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::copy::named_offset;
+use crate::tools::read::source::{Ranges, gap_error};
 use crate::tools::read::time_range::{self, TimeFilter};
+use crate::tools::write::target::{EncodeBuffers, Target};
 use crate::tools::{Endpoint, Reporter, ToolError, offsets};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
@@ -32,6 +34,8 @@ struct Planner<'a> {
     plan: Redrive,
     endpoint: Endpoint<'a>,
     reporter: &'a dyn Reporter,
+    /// One for each target of the plan that has had a record.
+    guards: Vec<Target<'a>>,
     tally: Tally,
 }
 
@@ -61,12 +65,12 @@ impl Redrive {
         let source = endpoint.wait(endpoint.client.refresh_topic(&params.topic, false))?;
         let mut targets = Vec::new();
         if let Some(to) = &params.to {
-            targets.push(Target::find(endpoint, to, &source, &params, reporter)?);
+            targets.push(Destination::find(endpoint, to, &source, &params, reporter)?);
         }
 
         let store = params.ledger_store();
         let ledger = Ledger::of(&source, store.topic(), &store.peek(endpoint, reporter)?)?;
-        let ranges = ranges(endpoint, &params, &source, &ledger, reporter)?;
+        let (ranges, gap) = ranges(endpoint, &params, &source, &ledger, reporter)?;
         let by_index: Vec<_> = source
             .partitions
             .iter()
@@ -77,6 +81,7 @@ impl Redrive {
             already_sent: 0,
             outdated: 0,
             also_read: Vec::new(),
+            gap,
             ends: by_index.iter().map(|range| range.end).collect(),
             selected: vec![OffsetSet::default(); source.partitions.len()],
             newer_state: NewerState::default(),
@@ -85,7 +90,8 @@ impl Redrive {
             targets,
         };
 
-        let mut planner = Planner { plan, endpoint, reporter, tally: Tally::default() };
+        let mut planner =
+            Planner { plan, endpoint, reporter, guards: Vec::new(), tally: Tally::default() };
         let mut originals = Originals::new(endpoint, reporter);
         let starts = by_index.iter().map(|range| range.start).collect();
         planner.select(ranges, starts, &ledger, &mut originals, filter)?;
@@ -160,7 +166,16 @@ impl Planner<'_> {
         };
         let target = &self.plan.targets[index];
         let payload = contents.payload(letter)?;
-        let record = payload.to_record(recorded_partition(errors, &target.info)?);
+        if index == self.guards.len() {
+            self.guards.push(target.target(self.endpoint, &self.plan.params, self.reporter));
+        }
+        let mut buffers = EncodeBuffers::default();
+        let recorded = recorded_partition(errors, &target.info)?;
+        let mut record = payload.to_record(None);
+        admit(&mut self.guards[index], &mut record, errors, &mut buffers)?;
+        // Where other producers put the key.
+        let placed = record.partition;
+        record.partition = recorded.or(placed);
         let producer = &self.endpoint.client.config().producer;
         if let Some(reason) = target.rejection(&record, letter.batch.compression, producer) {
             let partition = tp.partition;
@@ -174,9 +189,8 @@ impl Planner<'_> {
         }
 
         self.tally.count_contents(letter, errors, contents, &target.info.name);
-        let of_key = record.key.and_then(|key| {
-            producer.partitioner.partition_of_key(key, target.info.partitions.len())
-        });
+        let count = target.info.partitions.len();
+        let of_key = placed.or_else(|| producer.partitioner.partition_of_key(record.key?, count));
         self.tally.moved_keys += u64::from(
             record.partition.zip(of_key).is_some_and(|(recorded, of_key)| recorded != of_key),
         );
@@ -199,12 +213,17 @@ impl Planner<'_> {
             cannot_redrive(format!("its original topic '{}' is not a valid name", excerpt(name)))
                 .hint(HINT)
         })?;
-        let target =
-            Target::find(self.endpoint, &name, &self.plan.source, &self.plan.params, self.reporter)
-                .map_err(|error| match error.client_error() {
-                    None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
-                    Some(_) => error,
-                })?;
+        let target = Destination::find(
+            self.endpoint,
+            &name,
+            &self.plan.source,
+            &self.plan.params,
+            self.reporter,
+        )
+        .map_err(|error| match error.client_error() {
+            None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
+            Some(_) => error,
+        })?;
         self.plan.targets.push(target);
         Ok(self.plan.targets.len() - 1)
     }
@@ -399,14 +418,14 @@ fn watch_key(
     }
 }
 
-/// Fixes the range of every selected partition.
+/// Fixes the range of every selected partition. Also returns the first gap after a named offset.
 fn ranges(
     endpoint: Endpoint<'_>,
     params: &RedriveParams,
     source: &TopicInfo,
     ledger: &Ledger,
     reporter: &dyn Reporter,
-) -> Result<Ranges, ToolError> {
+) -> Result<(Ranges, Option<ToolError>), ToolError> {
     let mut tps = endpoint.wait(offsets::list_partitions(
         endpoint.client,
         source.name.as_str(),
@@ -440,7 +459,12 @@ fn ranges(
             range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default());
         }
     }
-    Ok(ranges)
+    let [first, last] = [params.range.from, params.range.to].map(named_offset);
+    let gap = tps.iter().find_map(|tp| {
+        let (start, _) = written.of(tp)?;
+        gap_error(tp, first?..last.map_or(start, |last| last.min(start)))
+    });
+    Ok((ranges, gap))
 }
 
 fn passes(

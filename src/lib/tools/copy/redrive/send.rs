@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::destination::admit;
 use super::headers::ErrorHeaders;
 use super::ledger::{Ledger, OffsetSet};
 use super::originals::Originals;
@@ -10,12 +11,13 @@ use super::{
     Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, read_records, recorded_partition,
     remove_letters,
 };
-use crate::client::{ConsumerRecord, TopicWriter};
+use crate::client::ConsumerRecord;
 use crate::records::text::count_of;
-use crate::tools::copy::send;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::copy::write::send;
+use crate::tools::read::source::Ranges;
 use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, is_fenced, replicas_of};
-use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::tools::write::target::{EncodeBuffers, Target};
+use crate::tools::{CancellationToken, Endpoint, Reporter, Silent, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition};
 
 /// The state of one run.
@@ -24,7 +26,7 @@ struct Run<'a> {
     endpoint: Endpoint<'a>,
     job: Job<'a>,
     /// One for each target of the plan.
-    writers: Vec<TopicWriter>,
+    targets: Vec<Target<'a>>,
     /// The plan's selection, without the records whose key has gained newer state since.
     selected: Vec<OffsetSet>,
     ledger: Ledger,
@@ -60,7 +62,7 @@ impl Redrive {
             plan: self,
             endpoint,
             job: Job::new(endpoint, params, reporter)?,
-            writers: Vec::new(),
+            targets: Vec::new(),
             selected: self.selected.clone(),
             ledger,
             originals: Originals::new(endpoint, reporter),
@@ -73,6 +75,11 @@ impl Redrive {
         let outcome = RedriveOutcome { sent: run.job.committed().records, ..run.outcome };
         let _ = run.job.close();
         match result {
+            Ok(()) if outcome.is_complete => {
+                let handled = |it: RedriveOutcome| it.sent + it.already_sent + it.held_back;
+                let expected = handled(self.outcome_before_sending()) + self.records();
+                Ok(RedriveOutcome { deleted: expected.saturating_sub(handled(outcome)), ..outcome })
+            }
             Ok(()) => Ok(outcome),
             Err(error) => Err(self.stopped_by(error, outcome.sent)),
         }
@@ -116,10 +123,12 @@ impl Run<'_> {
     ) -> Result<(), ToolError> {
         let plan = self.plan;
         let endpoint = self.endpoint;
-        for target in &plan.targets {
-            let mut writer = endpoint.wait(self.job.producer().topic(&target.info.name))?;
-            writer.pin(target.info.id);
-            self.writers.push(writer);
+        for destination in &plan.targets {
+            // The plan has reported what the guards find.
+            let mut target = destination.target(endpoint, &plan.params, &Silent);
+            target.attach(self.job.producer())?;
+            target.writer().pin(destination.info.id);
+            self.targets.push(target);
         }
         // Earlier runs are fenced now, but one may have committed since the plan.
         let entries = self.job.load_progress(replicas_of(&plan.source))?;
@@ -198,9 +207,11 @@ impl Run<'_> {
         let partition =
             recorded_partition(&errors, &self.plan.targets[index].info).map_err(failed)?;
         let payload = self.originals.contents(record, &errors)?.payload(record).map_err(failed)?;
-        let new = payload.to_record(partition);
-        self.writers[index].set_compression(record.batch.compression);
-        send(&mut self.job, &mut self.writers[index], &new, (tp, record.offset), 0)
+        let mut buffers = EncodeBuffers::default();
+        let mut new = payload.to_record(partition);
+        let target = &mut self.targets[index];
+        admit(target, &mut new, &errors, &mut buffers).map_err(failed)?;
+        send(&mut self.job, target.writer(), &new, (tp, record), 0)
     }
 
     /// Adds the offsets of the open transaction to the ledger, and commits both.

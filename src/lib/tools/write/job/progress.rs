@@ -14,7 +14,7 @@ use crate::records::error::Context as _;
 use crate::tools::admin::state_topics::{LEDGER_PREFIX, PROGRESS_PREFIX};
 use crate::tools::admin::topic_config::policy_of;
 use crate::tools::read::blocking::read_records;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 

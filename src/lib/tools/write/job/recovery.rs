@@ -62,8 +62,8 @@ impl Job<'_> {
         }
     }
 
-    /// Returns false if the job is cancelled first.
-    fn sleep(&self, duration: Duration) -> bool {
+    /// Waits before a retry. Returns false if the job is cancelled first.
+    pub(crate) fn sleep(&self, duration: Duration) -> bool {
         let sleep = async { tokio::time::sleep(duration).await };
         let Some(cancellation) = &self.cancellation else {
             self.to.wait(sleep);

@@ -1,12 +1,12 @@
 //! Checks an existing target of `klog topic copy`, or creates a new one.
 
-use klog::client::{ErrorCode, NewTopic, TopicInfo};
+use klog::client::{AlterConfig, AlterOp, ConfigResource, ErrorCode, NewTopic, TopicInfo};
 use klog::internal::config::Scope as ConfigScope;
 use klog::internal::tools::admin::retention::LossCheck;
 use klog::internal::tools::admin::topic_config::effective;
-use klog::internal::tools::copy::check_schema_conflicts;
 use klog::internal::tools::copy::resume::CopyPlan;
 use klog::internal::tools::write::create::{self, Inherited, Probe, TopicCreator, TopicSpec};
+use klog::internal::tools::write::target::check_schema_conflicts;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::TopicName;
 
@@ -114,7 +114,7 @@ pub fn check_existing(
 ) -> anyhow::Result<()> {
     let from = &plan.source.name;
     let to = &existing.name;
-    if !args.append && !plan.resumes {
+    if !args.append && !plan.resumes && !is_reused(args, plan) {
         let failure = Failure::failed(
             Code::Kafka(ErrorCode::TopicAlreadyExists),
             format!("topic '{to}' already exists"),
@@ -128,14 +128,24 @@ pub fn check_existing(
         return Err(failure.hint(hint).into());
     }
 
-    let has_topic_flags =
-        args.partitions.is_some() || args.replicas.is_some() || !args.config.is_empty();
     // A resumed run repeats the flags of the run that created the topic.
-    if has_topic_flags && !plan.resumes {
-        let failure = Failure::usage(format!(
-            "topic '{to}' already exists: -p, -r and -c apply only to a new topic"
-        ));
-        return Err(failure.hint(format!("omit them; {APPEND_HINT}")).into());
+    if args.append && !plan.resumes {
+        if args.partitions.is_some() || args.replicas.is_some() || !args.config.is_empty() {
+            let failure = Failure::usage(format!(
+                "topic '{to}' already exists: -p, -r and -c apply only to a new topic"
+            ));
+            return Err(failure.hint(format!("omit them; {APPEND_HINT}")).into());
+        }
+    } else if is_reused(args, plan) {
+        let partitions = i32::try_from(existing.partitions.len()).ok();
+        let replicas = args.replicas.and_then(|_| replication_factor(clusters.target(), existing));
+        if args.partitions.or(partitions) != partitions || args.replicas != replicas {
+            let failure = Failure::usage(format!(
+                "topic '{to}' already exists, with other values than those of -p and -r"
+            ));
+            let hint = format!("it has no records; omit them, or run: klog topic delete {to}");
+            return Err(failure.hint(hint).into());
+        }
     }
 
     if !args.no_records {
@@ -146,12 +156,45 @@ pub fn check_existing(
     if !args.no_records && !args.safety.allow_loss {
         check_lossless(clusters, args, &plan.source, existing)?;
     }
-    if args.txn.is_some() && !plan.resumes {
+    if args.txn.is_some() && args.append && !plan.resumes {
         clusters.source.out.info(format!(
             "copying all of {from}: found no earlier run with this transactional id"
         ));
     }
     Ok(())
+}
+
+/// Returns the existing target. An empty one gets the configs of `-c`, like a new one.
+pub fn reuse(
+    clusters: &Clusters,
+    args: &CopyArgs,
+    plan: &CopyPlan<'_>,
+) -> anyhow::Result<TopicInfo> {
+    let existing = plan.existing_target.clone().expect("a target is new or exists");
+    if !is_reused(args, plan) || args.config.is_empty() {
+        return Ok(existing);
+    }
+    let session = clusters.target();
+    let name = existing.name.as_str();
+    let current = effective(&session.topic_configs(name)?);
+    let mut changes = Vec::new();
+    for (name, value) in args.config.iter().filter(|(name, value)| current.get(name) != Some(value))
+    {
+        changes.push(AlterConfig { name: name.clone(), op: AlterOp::Set(value.clone()) });
+    }
+    if !changes.is_empty() {
+        let admin = session.client.admin();
+        let altered =
+            session.block_on(admin.alter_configs(&ConfigResource::topic(name), &changes, false));
+        altered.map_err(|error| creation_error(error.into(), args))?;
+    }
+    Ok(existing)
+}
+
+/// Returns whether the target stands in for a new one. A run that failed at its first record leaves
+/// such a topic behind.
+fn is_reused(args: &CopyArgs, plan: &CopyPlan<'_>) -> bool {
+    plan.has_empty_target && !plan.resumes && !args.append && !args.no_records
 }
 
 /// Fails if the configs of an existing target would lose records or timestamps. Those of `-c` are

@@ -1,8 +1,9 @@
 //! Looks up a topic that dead letters are sent to, and checks records against its configs.
 
-use super::{RedriveParams, cannot_redrive, is_reserved};
+use super::{ErrorHeaders, RedriveParams, RedriveRules, cannot_redrive, is_reserved};
 use crate::client::{Compression, NewRecord, ProducerConfig, TopicInfo};
 use crate::tools::admin::topic_config::{policy_of, value_in};
+use crate::tools::write::target::{EncodeBuffers, Origin, Target, TargetRules};
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::TopicName;
 
@@ -11,7 +12,7 @@ const SIZE_CONFIGS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
 
 /// A topic that records may be sent to.
 #[derive(Debug)]
-pub struct Target {
+pub struct Destination {
     pub info: TopicInfo,
     pub is_compacted: bool,
     /// The lowest of the [`SIZE_CONFIGS`], with its name.
@@ -20,7 +21,7 @@ pub struct Target {
     compression: Option<Compression>,
 }
 
-impl Target {
+impl Destination {
     /// Fetches the metadata and the configs. Never creates the topic. If the broker refuses to
     /// describe the configs, fails unless `params` allow overwriting newer state.
     pub fn find(
@@ -29,7 +30,7 @@ impl Target {
         source: &TopicInfo,
         params: &RedriveParams,
         reporter: &dyn Reporter,
-    ) -> Result<Target, ToolError> {
+    ) -> Result<Destination, ToolError> {
         let internal = || cannot_redrive(format!("the target '{name}' is an internal topic"));
         if *name == source.name {
             return Err(cannot_redrive(format!(
@@ -72,12 +73,27 @@ impl Target {
                 Compression::ALL.into_iter().find(|codec| Some(codec.name()) == codec_name)
             }
         };
-        Ok(Target {
+        Ok(Destination {
             info,
             is_compacted: policy_of(&configs).contains("compact"),
             batch_bytes_max: SIZE_CONFIGS.into_iter().filter_map(limit).min(),
             compression,
         })
+    }
+
+    /// Returns the guards of the topic.
+    pub fn target<'a>(
+        &self,
+        endpoint: Endpoint<'a>,
+        params: &RedriveParams,
+        reporter: &'a dyn Reporter,
+    ) -> Target<'a> {
+        let RedriveRules { allows_loss, names_partitioner, subjects } = params.rules.clone();
+        // Without `to`, every record returns to a topic that has had the same bytes.
+        let subjects = subjects.filter(|_| params.to.is_some() && !allows_loss);
+        let rules =
+            TargetRules { allows_loss, names_partitioner, subjects, ..TargetRules::default() };
+        Target::new(endpoint, self.info.name.clone(), rules, reporter)
     }
 
     /// Returns why the producer or the broker would reject the record. `compression` is the codec
@@ -112,4 +128,19 @@ impl Target {
             format!("it needs {batch_len} bytes, but the target '{name}' has {config}={bytes_max}")
         })
     }
+}
+
+/// Passes a dead letter's contents through the guards of their target. A record that returns to its
+/// original topic keeps its bytes.
+pub fn admit<'r>(
+    target: &mut Target<'_>,
+    record: &mut NewRecord<'r>,
+    errors: &ErrorHeaders<'_>,
+    buffers: &'r mut EncodeBuffers,
+) -> Result<(), ToolError> {
+    if errors.topic != Some(target.name().as_str().as_bytes()) {
+        let hint = "to send the bytes as they are, pass --allow-loss";
+        target.encode(record, buffers).map_err(|error| error.hint(hint))?;
+    }
+    target.admit(record, Origin::default())
 }

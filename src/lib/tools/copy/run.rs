@@ -3,18 +3,15 @@
 //! A copy that follows its source adds new partitions as they appear. If its transaction fails, it
 //! does what a new run would: it takes a new producer and resumes from the checkpoints.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use super::resume::{CopyParams, CopyPlan, ResumeError, partitions_of};
-use super::{Copier, CopyOutcome, Transform, target_deleted};
+use super::resume::{CopyParams, CopyPlan, DISCOVERY_INTERVAL, ResumeError};
+use super::{Checkpoints, Copier, CopyOutcome, Transform, target_deleted};
 use crate::client::{ClientError, Position};
 use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
-use crate::tools::{CancellationToken, Side, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicId};
-
-/// How often both topics' metadata is fetched.
-const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
+use crate::tools::{Side, ToolError, ToolErrorKind};
+use crate::types::Offset;
+use crate::types::backoff::OUTAGE;
 
 impl<'a> CopyPlan<'a> {
     /// Copies the records after [`CopyPlan::start`], and commits them. Also returns why some of the
@@ -24,14 +21,12 @@ impl<'a> CopyPlan<'a> {
         &mut self,
         copier: &mut Copier<'a>,
         mut transform: Option<&mut (dyn Transform + '_)>,
-        cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<(CopyOutcome, Option<ToolError>), ToolError> {
         let mut incomplete = None;
         loop {
-            let outcome =
-                self.copy_some(copier, transform.as_deref_mut(), cancellation, on_progress);
-            for error in copier.take_incomplete().into_values() {
+            let outcome = self.copy_some(copier, transform.as_deref_mut(), on_progress);
+            for error in std::mem::take(&mut copier.incomplete).into_values() {
                 if self.params.follows && matches!(error.kind, ToolErrorKind::SchemaConflict) {
                     return Err(error);
                 }
@@ -48,24 +43,17 @@ impl<'a> CopyPlan<'a> {
         }
     }
 
-    /// Copies to the end, or if there is none, until it is time to look for changed topics.
+    /// Copies to the end, or if there is none, until it is time to look for a deleted target.
     fn copy_some(
         &mut self,
         copier: &mut Copier<'a>,
         mut transform: Option<&mut (dyn Transform + '_)>,
-        cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<CopyOutcome, ToolError> {
-        let due = Instant::now() + DISCOVERY_INTERVAL;
-        let until = self.params.follows.then_some(due);
+        let until = self.params.follows.then(|| Instant::now() + DISCOVERY_INTERVAL);
         let outcome = loop {
-            let outcome = copier.run_until(
-                cancellation,
-                until,
-                transform.as_deref_mut(),
-                &mut *on_progress,
-            )?;
-            if !copier.recreated.is_empty() || !copier.take_deleted().is_empty() {
+            let outcome = copier.run_until(until, transform.as_deref_mut(), on_progress)?;
+            if !copier.changes.recreated.is_empty() || !copier.changes.deleted.is_empty() {
                 return Err(self.source_deleted());
             }
             match &mut self.store {
@@ -73,55 +61,54 @@ impl<'a> CopyPlan<'a> {
                 None if outcome == CopyOutcome::Yielded => {}
                 None => drop(copier.checkpoint()?),
             }
+            self.add_new_partitions(copier)?;
             if outcome != CopyOutcome::Yielded || until.is_some_and(|due| Instant::now() >= due) {
                 break outcome;
             }
         };
 
-        copier.refresh_targets(BEST_EFFORT_TIMEOUT);
-        if !copier.topics_with_deleted_target().is_empty() {
+        copier.routes.refresh(BEST_EFFORT_TIMEOUT);
+        if !copier.topics_with_lost_target().is_empty() {
             return Err(target_deleted(self.params.to));
-        }
-        if outcome == CopyOutcome::Yielded {
-            match self.add_new_partitions(copier) {
-                // The next attempt may find the brokers available.
-                Err(error) if error.is_retriable() => {}
-                added => added?,
-            }
         }
         Ok(outcome)
     }
 
+    /// Prepares the target for the partitions that the source has found, however long that takes.
     fn add_new_partitions(&mut self, copier: &mut Copier<'a>) -> Result<(), ToolError> {
         let from = self.params.from;
-        let refresh = self.from.client.refresh_topic(from, false);
-        let refreshed =
-            self.from.wait(async { tokio::time::timeout(BEST_EFFORT_TIMEOUT, refresh).await });
-        // The consumer reports a deleted or recreated source.
-        let Ok(Ok(source)) = refreshed else { return Ok(()) };
-        if source.id != self.source.id || source.partitions.len() <= self.source.partitions.len() {
+        let added = std::mem::take(&mut copier.changes.added);
+        if added.is_empty() {
             return Ok(());
         }
-
-        let Some((_, route)) = copier.writers.get(from) else { return Ok(()) };
-        let routes = BTreeMap::from([(from.clone(), route.clone())]);
-        if route.keeps_partitions {
-            self.grow_target(source.partitions.len())?;
+        if self.from.client.cluster().is_recreated(from, self.source.id) {
+            return Err(self.source_deleted());
         }
-        copier.add_routes(&routes)?;
-        let added = partitions_of(&source).into_iter().skip(self.source.partitions.len());
-        let positions: Vec<_> = added.map(|tp| (tp, Position::At(Offset::ZERO), None)).collect();
-        copier.assign(&positions, &BTreeMap::new(), &self.as_of)?;
-        self.source = source;
-        Ok(())
+
+        let keeps_partitions = copier.routes.get(from).is_some_and(|it| it.keeps_partitions);
+        let count = copier.assigned.len() + added.len();
+        let positions =
+            Vec::from_iter(added.into_iter().map(|tp| (tp, Position::At(Offset::ZERO), None)));
+        let add = |copier: &mut Copier<'a>| -> Result<(), ToolError> {
+            if keeps_partitions {
+                self.grow_target(count)?;
+            }
+            copier.add_route(from, self.target(keeps_partitions), keeps_partitions)?;
+            Ok(copier.assign(&positions, &Checkpoints::new(), &self.as_of)?)
+        };
+        loop {
+            match add(copier) {
+                Err(error) if error.is_retriable() && copier.job.sleep(OUTAGE) => {}
+                added => return added,
+            }
+        }
     }
 
     /// Resumes from the checkpoints after `error`, if the job can get past it.
     fn recover(&mut self, copier: &mut Copier<'a>, mut error: ToolError) -> Result<(), ToolError> {
-        let target_id = copier.target(self.params.from);
         loop {
             copier.job.recover(error)?;
-            error = match self.resume(copier, target_id) {
+            error = match self.resume(copier) {
                 Ok(()) => return Ok(()),
                 Err(ResumeError::Client(error)) => error.into(),
                 Err(ResumeError::Tool(error)) => error,
@@ -132,18 +119,14 @@ impl<'a> CopyPlan<'a> {
         }
     }
 
-    fn resume(
-        &mut self,
-        copier: &mut Copier<'a>,
-        target_id: Option<TopicId>,
-    ) -> Result<(), ResumeError> {
+    fn resume(&mut self, copier: &mut Copier<'a>) -> Result<(), ResumeError> {
         let CopyParams { from, to, .. } = self.params;
         let source = self.from.wait(self.from.client.refresh_topic(from, false))?;
         if source.id != self.source.id {
             return Err(self.source_deleted().into());
         }
         let target = match self.to.wait(self.to.client.refresh_topic(to, false)) {
-            Ok(target) if target.id == target_id => target,
+            Ok(target) if target.id == copier.routes.target_id(from) => target,
             Ok(_) | Err(ClientError::UnknownTopic { .. }) => return Err(target_deleted(to).into()),
             Err(error) => return Err(error.into()),
         };

@@ -1,0 +1,79 @@
+//! Copies and mirrors that follow report an unavailable cluster, and outlast it.
+
+use std::process::Command;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::support::cli::{ok_words, run_words};
+use crate::support::mirror_process::MirrorProcess;
+use crate::support::proxy::ProxiedNode;
+use crate::support::{Node, TEST_TIMEOUT, until};
+
+/// Each writes the topic `t` of `FROM` to the topic `t` of `TO`.
+const ROUTES: [&str; 3] =
+    ["topic copy t t -b FROM --to TO", "topic copy t t -b FROM --to TO --txn id", "mirror FROM TO"];
+
+/// Starts a route, and waits until it has copied the record `1`.
+fn follow(route: &str, from: &ProxiedNode, to: &ProxiedNode) -> MirrorProcess {
+    ok_words(&from.node, "produce t", "1\n");
+    let words = route.replace("FROM", &from.address).replace("TO", &to.address);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    let process = MirrorProcess::spawn(command.args(words.split(' ')).arg("--follow"));
+    wait_for(&to.node, "1\n");
+    process
+}
+
+fn wait_for(node: &Node, expected: &str) {
+    until("the records are copied", TEST_TIMEOUT, || {
+        (run_words(node, "consume t -e", "").stdout == expected).then_some(())
+    });
+}
+
+fn stop(process: &mut MirrorProcess) -> Option<i32> {
+    kill(Pid::from_raw(process.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+    until("the process exits", TEST_TIMEOUT, || process.child.try_wait().unwrap()).code()
+}
+
+#[test]
+fn idle_route_reports_a_target_outage_and_continues_after_it() {
+    for route in ROUTES {
+        let from = ProxiedNode::start();
+        let to = ProxiedNode::start();
+        let mut process = follow(route, &from, &to);
+        to.set_disconnected(true);
+        process.expect_stderr("cannot write: ");
+        ok_words(&from.node, "produce t", "2\n");
+        to.set_disconnected(false);
+        process.expect_stderr("writing again");
+        wait_for(&to.node, "1\n2\n");
+        assert_eq!(stop(&mut process), Some(0), "{route}");
+    }
+}
+
+#[test]
+fn route_that_is_stopped_with_undelivered_records_fails() {
+    for route in ROUTES {
+        let from = ProxiedNode::start();
+        let to = ProxiedNode::start();
+        let mut process = follow(route, &from, &to);
+        let rejected = to.reject_produce();
+        ok_words(&from.node, "produce t", "2\n");
+        rejected.recv_timeout(TEST_TIMEOUT).unwrap();
+        process.expect_stderr("cannot write: ");
+        assert_eq!(stop(&mut process), Some(1), "{route}");
+        process.expect_stderr("interrupted while waiting for the target");
+    }
+}
+
+#[test]
+fn route_that_is_stopped_during_a_source_outage_fails() {
+    for route in ROUTES {
+        let from = ProxiedNode::start();
+        let to = ProxiedNode::start();
+        let mut process = follow(route, &from, &to);
+        from.set_disconnected(true);
+        process.expect_stderr("cannot read: ");
+        assert_eq!(stop(&mut process), Some(1), "{route}");
+    }
+}

@@ -1,0 +1,107 @@
+//! What a first run of `topic copy` or `topic redrive` leaves for the next one.
+
+use crate::support::Node;
+use crate::support::cli::{lines, ok_words, run_words, topic_config};
+
+/// Starts a node with the topics of a team, and runs the command that limits its `permissions`.
+fn start_team_node(permissions: &str) -> Node {
+    let authorizer =
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let node = Node::start_with(&[
+        "--set",
+        authorizer,
+        "--set",
+        "allow.everyone.if.no.acl.found=true",
+        "--set",
+        "super.users=User:admin",
+    ]);
+    ok_words(&node, "topic create team.in team.dlt -p 1", "");
+    ok_words(&node, "produce team.in", "1\n2\n");
+    ok_words(&node, "produce team.dlt -H __klog.errors.topic=team.in", "3\n");
+    ok_words(&node, permissions, "");
+    node
+}
+
+#[test]
+fn progress_topic_lets_a_team_use_only_its_prefix() {
+    let node = start_team_node("acl add all --deny --user ANONYMOUS --topic __klog-*");
+    for (command, first) in [
+        ("topic copy team.in team.out --txn team.a", 2),
+        ("topic copy team.in team.other --txn team.b", 2),
+        ("topic redrive team.dlt -y", 1),
+    ] {
+        run_words(&node, command, "").assert_failure(1, &["'__klog-", "--progress-topic"]);
+        // All three share the topic.
+        let named = format!("{command} --progress-topic team.progress --json");
+        for expected in [first, 0] {
+            let summary = run_words(&node, &named, "").assert_success().json();
+            assert_eq!(summary.get("records").unwrap_or(&summary["sent"]), expected, "{command}");
+        }
+    }
+    assert_eq!(ok_words(&node, "consume team.other -e", ""), "1\n2\n");
+}
+
+#[test]
+fn progress_is_never_written_to_a_topic_with_other_records() {
+    let node = Node::start();
+    ok_words(&node, "topic create state -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce state -k key", "value\n");
+    ok_words(&node, "produce t", "1\n");
+    run_words(&node, "topic copy t c --txn id --progress-topic state", "")
+        .assert_failure(1, &["progress topic 'state': it has other records"]);
+    assert_eq!(ok_words(&node, "consume state -e", ""), "value\n");
+}
+
+#[test]
+fn first_run_fails_without_the_permission_to_read_its_progress() {
+    let node = start_team_node("acl add create write --user ANONYMOUS --topic __klog-*");
+    for command in ["topic copy team.in team.out --txn team.a", "topic redrive team.dlt -y"] {
+        run_words(&node, command, "").assert_failure(1, &["cannot use the progress topic"]);
+    }
+    assert_eq!(ok_words(&node, "consume team.in -e", ""), "1\n2\n");
+    run_words(&node, "topic describe team.out", "").assert_failure(1, &["does not exist"]);
+}
+
+#[test]
+fn first_run_of_a_filtered_copy_fails_without_the_permission_to_read_its_keys() {
+    let node = start_team_node("acl add read --deny --user ANONYMOUS --topic team.out");
+    ok_words(&node, "acl add all --user ANONYMOUS --topic team.out", "");
+    ok_words(&node, "topic create team.state -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce team.state -k key", "1\n");
+    run_words(&node, "topic copy team.state team.out --where .value==1 --txn team.a", "")
+        .assert_failure(1, &["whose keys a later run needs"]);
+}
+
+#[test]
+fn copy_that_fails_at_its_first_record_can_run_again() {
+    let node = Node::start();
+    let record = "x".repeat(2000) + "\n";
+    ok_words(&node, "produce t", &record);
+    run_words(&node, "topic copy t c -p 2 -c max.message.bytes=1000", "").assert_failure(1, &[]);
+
+    run_words(&node, "topic copy t c -p 3", "").assert_failure(2, &["other values"]);
+    ok_words(&node, "topic copy t c -p 2 -c max.message.bytes=9000", "");
+    assert_eq!(topic_config(&node, "c", "max.message.bytes"), "9000");
+    run_words(&node, "topic copy t c", "").assert_failure(1, &["already exists"]);
+    assert_eq!(ok_words(&node, "consume c -e", ""), record);
+}
+
+#[test]
+fn trimmed_start_offset_is_a_gap() {
+    let node = Node::start();
+    ok_words(&node, "topic create t sent -p 1", "");
+    ok_words(&node, "produce t", &lines(0..=9));
+    ok_words(&node, "topic trim t -o 5 -y", "");
+    let gap = ["offset 2 was deleted before it was read; skipping to offset 5"];
+    for (command, target) in [
+        ("topic copy t plain -o 2", "plain"),
+        ("topic copy t once -o 2 --txn id", "once"),
+        ("topic redrive t --to sent -o 2 -y", "sent"),
+    ] {
+        run_words(&node, command, "").assert_failure(1, &gap);
+        assert_eq!(ok_words(&node, &format!("consume {target} -e"), ""), lines(5..=9));
+    }
+    // The checkpoint is past the gap.
+    ok_words(&node, "topic copy t once -o 2 --txn id", "");
+    ok_words(&node, "topic copy t allowed -o 2 --allow-loss", "");
+}
