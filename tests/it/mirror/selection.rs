@@ -1,8 +1,11 @@
-//! Which topics `klog mirror` copies.
+//! Which topics `klog mirror` copies, and under which names.
 
-use crate::support::Node;
-use crate::support::cli::{ok_words, run_words};
+use std::process::Command;
+
+use crate::support::cli::{ok_words, run_words, topic_config};
+use crate::support::mirror_process::MirrorProcess;
 use crate::support::sandbox::{CommandOutput, Sandbox};
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 fn mirror(from: &Node, to: &Node, flags: &[&str]) -> CommandOutput {
     let sandbox = Sandbox::new();
@@ -29,4 +32,65 @@ fn mirror_spares_the_state_of_other_tools_except_schemas() {
 
     mirror(&from, &to, &["-t", "progress"]).assert_success();
     run_words(&to, "topic describe progress", "").assert_success();
+}
+
+#[test]
+fn prefixed_mirror_resumes_and_translates_group_offsets() {
+    let from = Node::start();
+    let to = Node::start();
+    ok_words(&from, "topic create t tmp-1 -p 1 -c segment.ms=7000", "");
+    ok_words(&from, "produce t", "1\n2\n3\n");
+    ok_words(&from, "consume t -g g -c 2", "");
+    ok_words(&to, "produce t", "own\n");
+    let flags = ["--prefix", "eu.", "--exclude", "tmp-.*", "--groups", "g", "--json"];
+    assert_eq!(mirror(&from, &to, &flags).assert_success().json()["records"], 3);
+    assert_eq!(topics(&to), ["eu.t", "t"]);
+    assert_eq!(ok_words(&to, "group export g", ""), "eu.t,0,2\n");
+    assert_eq!(topic_config(&to, "eu.t", "segment.ms"), "7000");
+
+    // Another prefix has its own progress.
+    mirror(&from, &to, &["-t", "t", "--prefix", "us."]).assert_success();
+    ok_words(&from, "produce t", "4\n");
+    ok_words(&from, "topic grow t 2", "");
+    let plan = mirror(&from, &to, &["-t", "t", "--prefix", "eu.", "--dry-run"]).assert_success();
+    assert!(plan.stdout.contains("t\t2\t1\twould grow from 1"), "{plan:?}");
+    assert_eq!(mirror(&from, &to, &flags).assert_success().json()["records"], 1);
+    for (topic, expected) in [("eu.t", "1\n2\n3\n4\n"), ("us.t", "1\n2\n3\n"), ("t", "own\n")] {
+        assert_eq!(ok_words(&to, &format!("consume {topic} -e"), ""), expected);
+    }
+
+    mirror(&from, &to, &["--prefix", "a b"]).assert_failure(2, &["start of a topic name"]);
+    let long = "p".repeat(246);
+    mirror(&from, &to, &["--prefix", &long]).assert_failure(1, &["the prefix to 'tmp-1'"]);
+}
+
+#[test]
+fn clusters_that_mirror_each_other_with_prefixes_get_each_topic_once() {
+    let a = Node::start();
+    let b = Node::start();
+    ok_words(&a, "produce t", "a\n");
+    ok_words(&b, "produce t", "b\n");
+    for _ in 0..2 {
+        mirror(&a, &b, &["--prefix", "a."]).assert_success();
+        mirror(&b, &a, &["--prefix", "b."]).assert_success();
+    }
+    assert_eq!(topics(&a), ["b.t", "t"]);
+    assert_eq!(topics(&b), ["a.t", "t"]);
+}
+
+#[test]
+fn loop_of_named_mirrors_with_prefixes_is_detected() {
+    let a = Node::start();
+    let b = Node::start();
+    ok_words(&a, "produce t", "1\n");
+    let follow = |from: &Node, to: &Node, prefix| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+        command.args(["mirror", from.address(), to.address(), "--follow", "--name", "m"]);
+        MirrorProcess::spawn(command.args(["--prefix", prefix]))
+    };
+    let _first = follow(&a, &b, "a.");
+    until("it is mirrored", TEST_TIMEOUT, || {
+        (run_words(&b, "consume a.t -e", "").stdout == "1\n").then_some(())
+    });
+    follow(&b, &a, "b.").expect_stderr("mirror loop: topic 'a.t'");
 }

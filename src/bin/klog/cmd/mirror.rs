@@ -45,6 +45,16 @@ struct MirrorArgs {
     /// Each must match a whole name.
     #[arg(short, long)]
     regex: bool,
+    /// Leave out matching topics (repeatable)
+    ///
+    /// The regular expression must match a whole name.
+    #[arg(long, value_name = "REGEX")]
+    exclude: Vec<String>,
+    /// Put this before each topic's name in the target
+    ///
+    /// Groups and _schemas keep their names.
+    #[arg(long, value_name = "TEXT", value_parser = topic_prefix)]
+    prefix: Option<String>,
     /// Also copy the committed offsets of matching groups
     ///
     /// Offsets are translated for the target. A group that is already further ahead there is not
@@ -53,8 +63,9 @@ struct MirrorArgs {
     groups: Vec<String>,
     /// Source consumer group that stores the progress
     ///
-    /// Defaults to klog-mirror-ID, where ID is the target's cluster ID. Targets that share a
-    /// cluster ID, such as containers from one image, each need their own name.
+    /// Defaults to klog-mirror-ID, where ID is the target's cluster ID, followed by any --prefix.
+    /// Targets that share a cluster ID, such as containers from one image, each need their own
+    /// name.
     #[arg(long, value_name = "GROUP")]
     name: Option<String>,
     /// Replication factor of new topics
@@ -94,11 +105,10 @@ impl PlanRow {
         topic: &TopicInfo,
         records: i64,
         settings: BTreeMap<String, String>,
-        target: &Cluster,
+        existing: Option<&TopicInfo>,
     ) -> Self {
         let partitions = topic.partitions.len();
-        let action = match target.topics.get(&topic.name).map(|existing| existing.partitions.len())
-        {
+        let action = match existing.map(|existing| existing.partitions.len()) {
             None => "would be made".to_owned(),
             Some(current) if current < partitions => format!("would grow from {current}"),
             Some(_) => "is there".to_owned(),
@@ -191,6 +201,7 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     // deleted and recreated.
     let topic_patterns =
         if args.topic.is_empty() || args.regex { Some(patterns(&args.topic)?) } else { None };
+    let excluded = patterns(&args.exclude)?;
     let groups = patterns(&args.groups)?;
 
     let defaults = if follows { UNLIMITED_DELIVERY } else { &[] };
@@ -215,7 +226,11 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
         select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
     let names = args.topic.iter().map(String::as_str);
     let spared = RefCell::new(SparedTopics::except(names.chain(["_schemas"])));
-    let leave_out_spared = |topics: &mut Vec<TopicInfo>, source: &Cluster| {
+    let leave_out = |topics: &mut Vec<TopicInfo>, source: &Cluster| {
+        topics.retain(|topic| !excluded.iter().any(|(_, it)| it.is_match(topic.name.as_str())));
+        if topic_patterns.is_none() {
+            return;
+        }
         // The names of the topics have still counted.
         if let Err(error) = topic::leave_out_spared(&mut spared.borrow_mut(), topics, &from, source)
         {
@@ -224,10 +239,10 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     if let Some(patterns) = &topic_patterns {
         topic::check_patterns(&source, patterns, follows, out)?;
-        leave_out_spared(&mut topics, &source);
-        if topics.is_empty() {
-            return Err(no_topics("no matching topics in the source", &from.broker_flag()).into());
-        }
+    }
+    leave_out(&mut topics, &source);
+    if topics.is_empty() {
+        return Err(no_topics("no matching topics in the source", &from.broker_flag()).into());
     }
     let reads = |name: &TopicName| topics.iter().any(|topic| topic.name == *name);
     let is_own = |note: &str| CheckpointOwner::of(note) == Some(CheckpointOwner::Mirror);
@@ -237,6 +252,8 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let options = MirrorOptions {
         name: args.name.as_deref(),
+        prefix: args.prefix.as_deref().unwrap_or_default(),
+        exact_names: &args.topic,
         groups,
         replicas: args.replicas,
         allows_loss: args.safety.allow_loss,
@@ -256,7 +273,7 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     let reselect: TopicSelector<'_> = &|source| match &topic_patterns {
         Some(patterns) => {
             let mut topics = select_topics(source, &[], Some(patterns), "").unwrap_or_default();
-            leave_out_spared(&mut topics, source);
+            leave_out(&mut topics, source);
             topics
         }
         None => topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect(),
@@ -303,6 +320,12 @@ fn select_topics(
     Ok(found(&|topic| names.iter().any(|name| name == topic.name.as_str())))
 }
 
+fn topic_prefix(text: &str) -> Result<String, String> {
+    let is_valid = !text.is_empty() && TopicName::new(&format!("{text}t")).is_ok();
+    let expected = "expected the start of a topic name: letters, digits, '.', '_' and '-'";
+    if is_valid { Ok(text.to_owned()) } else { Err(expected.to_owned()) }
+}
+
 fn no_topics(message: &str, flag: &str) -> Failure {
     let hint = format!("to list topics, run: klog topic list{flag}");
     Failure::failed(Code::UnknownTopic, message).hint(hint)
@@ -330,7 +353,7 @@ fn print_plan(
     let mut report = Report::new(out, "topics");
     mirror.plan(topics, target, &mut |event| match event {
         PlanEvent::Topic { topic, records, configs } => {
-            report.add(PlanRow::new(topic, records, configs, target));
+            report.add(PlanRow::new(topic, records, configs, mirror.existing(topic, target)));
         }
         PlanEvent::TopicFailed(topic, error) => {
             report.fail(PlanKey { topic: Some(topic.name.as_str()), group: None }, error);

@@ -28,7 +28,7 @@ impl<'a> Mirror<'a> {
     ) -> Result<(), ToolError> {
         const DELETED: &str = "deleted in the source";
         const LOST: &str = "deleted or recreated in the target, mirroring again from the beginning";
-        let lost = |topic: &TopicName| target_deleted(topic).hint(RESTART_HINT);
+        let lost = |topic: &TopicName| target_deleted(&self.prefix.topic(topic)).hint(RESTART_HINT);
         copier.purge_removed();
         copier.routes.refresh(offsets::BEST_EFFORT_TIMEOUT);
         let deleted_topics = std::mem::take(&mut copier.changes.deleted);

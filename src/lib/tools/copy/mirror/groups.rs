@@ -13,7 +13,7 @@ use crate::tools::admin::lag::share_group_error;
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::Watermarks;
 use crate::tools::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{CollectMap as _, Offset, TopicId, TopicPartition};
 
 /// How often a group's sync starts over because its consumers have committed in the target.
 const RESTARTS_MAX: u32 = 3;
@@ -50,7 +50,7 @@ impl Mirror<'_> {
         }
         let (selected, listed) = self.selected_groups()?;
         let tps: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
-        let mut ends = self.to.watermarks(&tps)?;
+        let mut ends = self.to.watermarks(&self.prefix.tps(&tps))?;
         let mut unknown_ends: BTreeMap<TopicPartition, ClientError> =
             ends.failed.drain(..).collect_map();
 
@@ -109,8 +109,12 @@ impl Mirror<'_> {
                 complete = Err(error)
                     .with_context(|| format!("cannot sync all offsets of group '{group}'"));
             }
-            if let Some(tp) = committed.keys().find(|tp| unknown_ends.contains_key(tp))
-                && let Some(error) = unknown_ends.remove(tp)
+            if let Some(tp) = self
+                .prefix
+                .tps(committed.keys())
+                .into_iter()
+                .find(|tp| unknown_ends.contains_key(tp))
+                && let Some(error) = unknown_ends.remove(&tp)
             {
                 complete = Err(error).with_context(|| {
                     format!("cannot sync offsets in {tp} for group '{group}' or any other group")
@@ -220,15 +224,18 @@ impl Mirror<'_> {
         ends: &Watermarks,
     ) -> Result<bool, ToolError> {
         let admin = self.to.client.admin();
-        let tps: Vec<TopicPartition> = committed.keys().cloned().collect();
+        let tps = self.prefix.tps(committed.keys());
         let existing = admin
             .group_offsets(group, Some(&tps))
             .await
             .with_context(|| format!("cannot fetch offsets of group '{group}' in the target"))?;
         let mut offsets = Vec::new();
         let mut before_others = Vec::new();
-        for (tp, committed) in committed {
-            let (Some((at, offset_map)), Some((start, end))) = (checkpoints.get(&tp), ends.of(&tp))
+        // In a topic that is recreated meanwhile, these offsets would make the group skip records.
+        let mut ids = BTreeMap::new();
+        for ((source, committed), tp) in committed.into_iter().zip(tps) {
+            let (Some((at, offset_map)), Some((start, end))) =
+                (checkpoints.get(&source), ends.of(&tp))
             else {
                 continue;
             };
@@ -247,13 +254,16 @@ impl Mirror<'_> {
             }
             let translated =
                 CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) };
+            if let Some(id) = offset_map.target {
+                ids.insert(tp.clone(), id);
+            }
             offsets.push((tp, translated));
         }
 
         if offsets.is_empty() {
             return Ok(false);
         }
-        let is_committed = self.commit_in_target(group, existing, &offsets, checkpoints).await?;
+        let is_committed = self.commit_in_target(group, existing, &offsets, &ids).await?;
         if is_committed && !before_others.is_empty() {
             let tps = list_of(before_others);
             self.reporter.warn(&format!(
@@ -335,14 +345,10 @@ impl Mirror<'_> {
         group: &str,
         existing: CommittedOffsets,
         offsets: &[(TopicPartition, CommittedOffset)],
-        checkpoints: &Checkpoints,
+        ids: &BTreeMap<TopicPartition, TopicId>,
     ) -> Result<bool, ToolError> {
         let admin = self.to.client.admin().expecting(existing);
-        // In a topic that is recreated meanwhile, these offsets would make the group skip records.
-        let target_id = |tp: &TopicPartition| checkpoints.get(tp)?.1.target;
-        let ids =
-            offsets.iter().filter_map(|(tp, _)| Some((tp.clone(), target_id(tp)?))).collect_map();
-        let outcomes = admin.commit_group_offsets_by_id(group, offsets, &ids).await?;
+        let outcomes = admin.commit_group_offsets_by_id(group, offsets, ids).await?;
         let is_rejected = |code| {
             outcomes
                 .iter()

@@ -1,16 +1,18 @@
 //! Detects cycles of mirrors in follow mode, without marking the records.
 //!
 //! Each mirror publishes the lineage of its target topics: the source topic, and everything in the
-//! source topic's own lineage. There is a loop if the target appears in the lineage of the source.
+//! source topic's own lineage. There is a loop if the lineage of the source has a topic of the
+//! target cluster.
 //! A lineage is the metadata of an offset commit for partition 0. Entries expire, so a mirror that
 //! was killed does not prevent a failback.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
+use super::names::Prefix;
 use crate::client::{ClientError, CommittedOffset};
 use crate::tools::checkpoint::METADATA_BYTES_MAX;
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
@@ -41,6 +43,7 @@ type Lineages = BTreeMap<TopicPartition, Vec<Upstream>>;
 pub(super) struct LoopDetector<'a> {
     from: Endpoint<'a>,
     to: Endpoint<'a>,
+    prefix: Prefix<'a>,
     reporter: &'a dyn Reporter,
     published: RefCell<BTreeMap<TopicPartition, Offset>>,
     has_warned: Cell<bool>,
@@ -52,11 +55,13 @@ impl<'a> LoopDetector<'a> {
     pub(super) fn new(
         from: Endpoint<'a>,
         to: Endpoint<'a>,
+        prefix: Prefix<'a>,
         reporter: &'a dyn Reporter,
     ) -> LoopDetector<'a> {
         LoopDetector {
             from,
             to,
+            prefix,
             reporter,
             published: RefCell::default(),
             has_warned: Cell::new(false),
@@ -98,18 +103,21 @@ impl<'a> LoopDetector<'a> {
         &self,
         ends: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<Option<Lineages>, ToolError> {
-        let lineages = self.read(self.from, ends);
+        let lineages = self.read(self.from, &ends.keys().cloned().collect());
+        // A prefix gives the topic another name on each round.
+        let cluster = self.to.client.cluster();
+        let mut targets: BTreeSet<String> =
+            cluster.topics.values().filter_map(|topic| Some(topic.id?.to_string())).collect();
         for (tp, lineage) in lineages.iter().flatten() {
-            if identity(self.to, tp)
-                .is_some_and(|target| lineage.iter().any(|upstream| upstream.origin == target))
-            {
+            targets.extend(identity(self.to, &self.prefix.tp(tp)));
+            if lineage.iter().any(|upstream| targets.contains(&upstream.origin)) {
                 let message = format!(
                     "mirror loop: topic '{}' is already being mirrored from the target to the \
                      source",
                     tp.topic
                 );
-                let hint = "stop the other mirror, or select different topics with -t; if it was \
-                     killed, retry in a minute";
+                let hint = "stop the other mirror, or select different topics with -t or --exclude; \
+                     if it was killed, retry in a minute";
                 return Err(ToolError::new(ToolErrorKind::MirrorLoop, message).hint(hint));
             }
         }
@@ -119,11 +127,16 @@ impl<'a> LoopDetector<'a> {
     /// Replaces this mirror's entries in the target. If two mirrors race, the loser restores its
     /// entries at its next checkpoint.
     fn publish(&self, ends: &BTreeMap<TopicPartition, Offset>, mut own: Lineages) {
-        let Some(mut existing) = self.read(self.to, ends) else { return };
+        let Some(mut existing) =
+            self.read(self.to, &self.prefix.tps(ends.keys()).into_iter().collect())
+        else {
+            return;
+        };
         let mut commits = Vec::new();
         for (tp, end) in ends {
             let mut lineage = own.remove(tp).unwrap_or_default();
             let source = identity(self.from, tp);
+            let tp = &self.prefix.tp(tp);
             lineage.extend(
                 existing
                     .remove(tp)
@@ -151,18 +164,14 @@ impl<'a> LoopDetector<'a> {
     }
 
     /// Returns the unexpired entries, or `None` if there are no topics or the request fails.
-    fn read(
-        &self,
-        endpoint: Endpoint<'_>,
-        ends: &BTreeMap<TopicPartition, Offset>,
-    ) -> Option<Lineages> {
-        if ends.is_empty() {
+    fn read(&self, endpoint: Endpoint<'_>, tps: &BTreeSet<TopicPartition>) -> Option<Lineages> {
+        if tps.is_empty() {
             return None;
         }
         // A request that names the partitions would fail as a whole if ACLs hid one of them.
         let mut committed =
             self.attempt(endpoint, endpoint.client.admin().group_offsets(GROUP, None))?;
-        committed.retain(|tp, _| ends.contains_key(tp));
+        committed.retain(|tp, _| tps.contains(tp));
         let now = jiff::Timestamp::now().as_second();
         Some(
             committed

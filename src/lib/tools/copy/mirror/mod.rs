@@ -6,6 +6,7 @@
 mod checkpoints;
 mod groups;
 mod loops;
+mod names;
 mod plan;
 mod run;
 mod start;
@@ -27,6 +28,7 @@ use crate::tools::write::create::TopicCreator;
 use crate::tools::write::target::SchemaIdCheck;
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::TopicName;
+use names::Prefix;
 pub use plan::PlanEvent;
 
 /// The prefix of default checkpoint group names.
@@ -40,8 +42,12 @@ pub type TopicSelector<'a> = &'a dyn Fn(&Cluster) -> Vec<TopicInfo>;
 /// The parameters of a [`Mirror`].
 pub struct MirrorOptions<'a> {
     /// The consumer group in the source that stores checkpoints. The default is derived from the
-    /// target's cluster id.
+    /// target's cluster id and the prefix.
     pub name: Option<&'a str>,
+    /// What precedes the name of each target topic.
+    pub prefix: &'a str,
+    /// The topics that are mirrored even if they come from the target.
+    pub exact_names: &'a [String],
     /// Selects the groups whose offsets are synced. Each pattern is paired with its original text.
     pub groups: Vec<(String, regex::Regex)>,
     /// The replication factor of new topics, or `None` to follow the source.
@@ -88,6 +94,9 @@ pub struct Mirror<'a> {
     options: MirrorOptions<'a>,
     /// The checkpoint group in the source.
     name: String,
+    prefix: Prefix<'a>,
+    /// The source topics that a mirror with a prefix has copied from the target.
+    returning: RefCell<BTreeSet<TopicName>>,
     /// The config overrides that each target topic was given, in the order of their next sync.
     topic_configs: RefCell<VecDeque<(TopicName, Configs)>>,
     /// The overrides of removed topics. They are unset in the target if the topic is recreated
@@ -131,19 +140,15 @@ impl<'a> Mirror<'a> {
         options: MirrorOptions<'a>,
         reporter: &'a dyn Reporter,
     ) -> Mirror<'a> {
-        // Checkpoints are valid for one target only, so each target gets its own group.
-        let default_name = || {
-            target
-                .id
-                .as_ref()
-                .map_or_else(|| GROUP_PREFIX.to_owned(), |id| format!("{GROUP_PREFIX}-{id}"))
-        };
+        let prefix = Prefix(options.prefix);
         let mut creator = TopicCreator::new(to.client, reporter);
         creator.allows_loss = options.allows_loss;
         Mirror {
             from,
             to,
-            name: options.name.map_or_else(default_name, str::to_owned),
+            name: options.name.map_or_else(|| prefix.group(target), str::to_owned),
+            prefix,
+            returning: RefCell::default(),
             schema_ids: (!options.keeps_schema_ids).then(|| SchemaIdCheck::new(from, to)),
             options,
             topic_configs: RefCell::default(),
@@ -156,7 +161,7 @@ impl<'a> Mirror<'a> {
             unmatched_patterns: RefCell::default(),
             creator,
             loss: LossCheck::new(from.client),
-            loops: loops::LoopDetector::new(from, to, reporter),
+            loops: loops::LoopDetector::new(from, to, prefix, reporter),
             reporter,
         }
     }

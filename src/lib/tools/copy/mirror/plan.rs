@@ -39,6 +39,14 @@ impl Mirror<'_> {
         target: &Cluster,
         on_event: &mut dyn FnMut(PlanEvent<'_>),
     ) -> Result<(), ToolError> {
+        let selected = topics;
+        let topics = &self.admit_topics(selected.to_vec(), target);
+        for topic in selected {
+            let skipped = self.skipped.borrow_mut().remove(&Skipped::Topic(topic.name.clone()));
+            if let Some(error) = skipped {
+                on_event(PlanEvent::TopicFailed(topic, error));
+            }
+        }
         let tps_by_topic =
             self.from.wait(try_concurrently(topics.iter().map(|topic| {
                 offsets::list_partitions(self.from.client, topic.name.as_str(), None)
@@ -84,11 +92,11 @@ impl Mirror<'_> {
         source_ends: &Watermarks,
     ) -> Result<Checkpoints, ToolError> {
         let existing: Vec<TopicPartition> =
-            tps.iter().filter(|tp| has_partition(target, tp)).cloned().collect();
+            tps.iter().filter(|tp| has_partition(target, &self.prefix.tp(tp))).cloned().collect();
         if existing.is_empty() {
             return Ok(Checkpoints::new());
         }
-        let mut target_ends = self.to.watermarks(&existing)?;
+        let mut target_ends = self.to.watermarks(&self.prefix.tps(&existing))?;
         let saved =
             self.load_checkpoints(&existing, &self.from.client.cluster(), &mut target_ends)?;
         self.report_discontinuities(&existing, &saved, source_ends, &target_ends);
@@ -142,7 +150,7 @@ impl Mirror<'_> {
     ) -> Result<Configs, ToolError> {
         let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
         let spec = self.describe_source(topic, target).await.with_context(|| in_the("source"))?;
-        let validated = self.validate(topic, spec, target.topics.get(&topic.name), validation);
+        let validated = self.validate(topic, spec, self.existing(topic, target), validation);
         validated.await.with_context(|| in_the("target"))
     }
 
@@ -161,11 +169,11 @@ impl Mirror<'_> {
             self.to
                 .client
                 .admin()
-                .create_partitions(&topic.name, partition_count(topic), &[], true)
+                .create_partitions(&existing.name, partition_count(topic), &[], true)
                 .await?;
         }
         let changes = self.plan_changes(topic, &mut spec, existing).await?;
-        let changes = self.creator.alter(topic.name.as_str(), changes, true).await?;
+        let changes = self.creator.alter(existing.name.as_str(), changes, true).await?;
         Ok(changes
             .into_iter()
             .filter_map(

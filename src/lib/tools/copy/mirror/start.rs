@@ -54,9 +54,11 @@ impl<'a> Mirror<'a> {
         if !follows {
             self.wait_for_source(&tps)?;
         }
-        let mut target = self.to.watermarks(&tps)?;
+        let mut target = self.to.watermarks(&self.prefix.tps(&tps))?;
         if follows {
-            let end = |tp: &TopicPartition| target.of(tp).map_or(Offset::ZERO, |(_, end)| end);
+            let end = |tp: &TopicPartition| {
+                target.of(&self.prefix.tp(tp)).map_or(Offset::ZERO, |(_, end)| end)
+            };
             self.loops.check(tps.iter().map(|tp| (tp.clone(), end(tp))).collect_map())?;
         }
 
@@ -118,7 +120,7 @@ impl<'a> Mirror<'a> {
             // detect skipped records.
             let mut offset_map = OffsetMap::default();
             offset_map.topic = offsets.as_of.topic_id(&tp.topic);
-            offset_map.target = self.to.client.cluster().topic_id(&tp.topic);
+            offset_map.target = self.to.client.cluster().topic_id(&self.prefix.topic(&tp.topic));
             offsets.saved.insert(tp.clone(), (at, offset_map));
         }
     }
@@ -178,7 +180,10 @@ impl<'a> Mirror<'a> {
             let Some((start, end)) = source.of(tp) else { continue };
             let is_first =
                 saved.get(tp).is_none_or(|(_, offset_map)| offset_map.source_end().is_none());
-            if start < end && is_first && target.of(tp).is_some_and(|(start, end)| start < end) {
+            if start < end
+                && is_first
+                && target.of(&self.prefix.tp(tp)).is_some_and(|(start, end)| start < end)
+            {
                 added.insert(tp.topic.clone());
             }
             // The checkpoint for a new target is 0, regardless of the source's log start offset.
@@ -232,27 +237,31 @@ impl<'a> Mirror<'a> {
         let to = self.to.client.cluster();
         saved.retain(|tp, (_, offset_map)| !from.is_recreated(&tp.topic, offset_map.topic));
         let of_others: Checkpoints = saved
-            .extract_if(.., |tp, (_, offset_map)| to.is_recreated(&tp.topic, offset_map.target))
+            .extract_if(.., |tp, (_, offset_map)| {
+                to.is_recreated(&self.prefix.topic(&tp.topic), offset_map.target)
+            })
             .collect_map();
-        if let Some(tp) =
-            of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end))
+        if let Some(tp) = of_others
+            .keys()
+            .find(|tp| target.of(&self.prefix.tp(tp)).is_some_and(|(start, end)| start < end))
         {
             self.reporter.warn(&format!(
                 "target topic '{}' is not the one that mirror '{}' last wrote to: it was \
                  recreated, or this is another cluster with the same id, which needs its own \
                  --name",
-                tp.topic, self.name
+                self.prefix.topic(&tp.topic),
+                self.name
             ));
         }
 
         // Older brokers have no topic ids. A target that ends before the mirrored records also
         // counts as recreated.
         saved.retain(|tp, (_, offset_map)| {
-            target.of(tp).is_none_or(|(_, end)| offset_map.end_min() <= end)
+            target.of(&self.prefix.tp(tp)).is_none_or(|(_, end)| offset_map.end_min() <= end)
         });
-        match target.failed.drain(..).find(|(tp, _)| {
-            saved.get(tp).is_some_and(|(_, offset_map)| offset_map.target.is_none())
-        }) {
+        let without_id = saved.iter().filter(|(_, (_, offset_map))| offset_map.target.is_none());
+        let without_id = self.prefix.tps(without_id.map(|(tp, _)| tp));
+        match target.failed.drain(..).find(|(tp, _)| without_id.contains(tp)) {
             Some((tp, error)) => Err(error)
                 .with_context(|| format!("cannot get the end offset of {tp} in the target")),
             None => Ok(saved),
@@ -276,7 +285,7 @@ impl<'a> Mirror<'a> {
             };
             copier.add_route(
                 name,
-                Target::new(self.to, name.clone(), rules, self.reporter),
+                Target::new(self.to, self.prefix.topic(name), rules, self.reporter),
                 true,
             )?;
         }

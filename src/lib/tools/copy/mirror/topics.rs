@@ -36,9 +36,9 @@ impl Mirror<'_> {
         topics: Vec<TopicInfo>,
         target: &Cluster,
     ) -> Result<Vec<TopicInfo>, ToolError> {
-        let is_new = |topic: &TopicInfo| !target.topics.contains_key(&topic.name);
+        let is_new = |topic: &TopicInfo| self.existing(topic, target).is_none();
         let mut checked = Vec::new();
-        for topic in topics {
+        for topic in self.admit_topics(topics, target) {
             match self.check_schemas(&topic, target) {
                 Ok(()) => checked.push((topic, TopicSpec::default())),
                 Err(error) => {
@@ -68,7 +68,7 @@ impl Mirror<'_> {
         let new = topics.iter().filter(|(topic, _)| is_new(topic));
         let created = self.to.wait(self.create_all(new.map(|(_, spec)| &spec.new)))?;
         let topics = self.for_all(Side::Target, topics, async |topic, spec| {
-            let existing = match target.topics.get(&topic.name) {
+            let existing = match self.existing(topic, target) {
                 Some(existing) => existing.clone(),
                 None => self.new_target(topic, spec, &created).await?,
             };
@@ -85,6 +85,11 @@ impl Mirror<'_> {
             topics.iter().map(|(topic, spec)| (topic.name.clone(), spec.new.configs.clone())),
         );
         Ok(topics.into_iter().map(|(topic, _)| topic).collect())
+    }
+
+    /// Returns the target of a topic, if it exists.
+    pub fn existing<'c>(&self, topic: &TopicInfo, target: &'c Cluster) -> Option<&'c TopicInfo> {
+        target.topics.get(&self.prefix.topic(&topic.name))
     }
 
     /// Resets the checkpoints of the new topics, and returns the topics that can go on.
@@ -124,9 +129,9 @@ impl Mirror<'_> {
         target: &Cluster,
     ) -> Result<TopicSpec, ClientError> {
         let sources = create::source_configs(self.from.client, &topic.name).await?;
-        let mut spec = TopicSpec::new(topic, sources, &topic.name);
+        let mut spec = TopicSpec::new(topic, sources, &self.prefix.topic(&topic.name));
         spec.new.replicas = self.options.replicas;
-        if !target.topics.contains_key(&topic.name) {
+        if self.existing(topic, target).is_none() {
             spec.inherit(topic, Inherited::InOtherCluster, self.reporter);
         }
         Ok(spec)
@@ -138,8 +143,8 @@ impl Mirror<'_> {
         topic: &TopicInfo,
         target: &Cluster,
     ) -> Result<(), ToolError> {
-        let Some(existing) = target.topics.get(&topic.name) else { return Ok(()) };
-        let hint = "exclude the topic, e.g. with -r -t '[^_].*', and decode the mirrored records \
+        let Some(existing) = self.existing(topic, target) else { return Ok(()) };
+        let hint = "exclude the topic, e.g. with --exclude _schemas, and decode the mirrored records \
              with the source's registry";
         check_schema_conflicts(self.from, topic, self.to, existing, hint)
     }
@@ -196,6 +201,7 @@ impl Mirror<'_> {
         created: &BTreeSet<String>,
     ) -> Result<TopicInfo, ToolError> {
         let client = self.to.client;
+        let name = self.prefix.topic(&topic.name);
         if !created.contains(&spec.new.name)
             && let Err(error) = self.creator.create(spec).await
         {
@@ -206,10 +212,10 @@ impl Mirror<'_> {
             }
             // A retried request or another client created it. Either way it has no checkpoints.
             self.had_records.borrow_mut().remove(&topic.name);
-            return Ok(client.wait_for_topic(&topic.name, 1).await?);
+            return Ok(client.wait_for_topic(&name, 1).await?);
         }
         self.had_records.borrow_mut().insert(topic.name.clone(), false);
-        let created = client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
+        let created = client.wait_for_topic(&name, topic.partitions.len()).await?;
         if spec.sources.is_empty() {
             self.creator.override_defaults(spec).await?;
         }
@@ -228,11 +234,11 @@ impl Mirror<'_> {
         if existing.partitions.len() < topic.partitions.len() {
             client
                 .admin()
-                .create_partitions(&topic.name, partition_count(topic), &[], false)
+                .create_partitions(&existing.name, partition_count(topic), &[], false)
                 .await?;
-            client.wait_for_topic(&topic.name, topic.partitions.len()).await?;
+            client.wait_for_topic(&existing.name, topic.partitions.len()).await?;
         }
-        self.creator.alter(topic.name.as_str(), changes, false).await.map(drop)
+        self.creator.alter(existing.name.as_str(), changes, false).await.map(drop)
     }
 
     /// Sets the overrides of `spec` to those that an existing target needs, and returns the changes
@@ -247,7 +253,7 @@ impl Mirror<'_> {
         existing: &TopicInfo,
     ) -> Result<ConfigChanges, ToolError> {
         let name = &topic.name;
-        let targets = self.creator.describe(name.as_str()).await?;
+        let targets = self.creator.describe(existing.name.as_str()).await?;
         if spec.sources.is_empty() || (targets.is_empty() && !spec.new.configs.is_empty()) {
             // The topic keeps the configs with which it was created.
             return Ok(ConfigChanges::new());
@@ -279,8 +285,9 @@ impl Mirror<'_> {
             let config = &entry.name;
             if !wanted.contains_key(config) && !before.contains_key(config) {
                 self.reporter.warn(&format!(
-                    "topic '{name}' has {config}={target} in the target and retains less than with \
-                     the source's value {source}"
+                    "topic '{}' has {config}={target} in the target and retains less than with \
+                     the source's value {source}",
+                    existing.name
                 ));
             }
         }
@@ -307,7 +314,8 @@ impl Mirror<'_> {
 
     /// Returns whether the target topic is empty, or `None` if a request fails.
     async fn is_empty(&self, topic: &TopicName) -> Option<bool> {
-        let tps = offsets::list_partitions(self.to.client, topic.as_str(), None).await.ok()?;
+        let name = self.prefix.topic(topic);
+        let tps = offsets::list_partitions(self.to.client, name.as_str(), None).await.ok()?;
         let ends = Watermarks::fetch(&self.to.client.admin(), &tps, Isolation::ReadUncommitted)
             .await
             .ok()?;
@@ -328,6 +336,7 @@ impl Mirror<'_> {
         }
 
         let sources = limits_of(self.from.client, topic).await?;
+        let topic = &self.prefix.topic(topic);
         let targets = limits_of(self.to.client, topic).await?;
         for (name, target) in &targets {
             let source = match changes.remove(name) {
@@ -395,14 +404,15 @@ impl Mirror<'_> {
         if sources.is_empty() {
             return Ok(before.clone());
         }
+        let name = self.prefix.topic(topic);
         self.to.wait(async {
-            let targets = match self.to.client.admin().topic_configs(topic.as_str()).await {
+            let targets = match self.to.client.admin().topic_configs(name.as_str()).await {
                 Err(error) if !error.is_retriable() => Vec::new(),
                 entries => entries?,
             };
             let now = create::target_configs(&sources, &targets, before);
             let changes = self.changes(topic, before, &now).await?;
-            self.creator.alter(topic.as_str(), changes, false).await?;
+            self.creator.alter(name.as_str(), changes, false).await?;
             Ok(now)
         })
     }

@@ -39,7 +39,7 @@ impl Mirror<'_> {
         target: &Cluster,
     ) -> Result<Validation, ClientError> {
         let names: Vec<TopicName> = topics
-            .map(|topic| topic.name.clone())
+            .map(|topic| self.prefix.topic(&topic.name))
             .filter(|name| !target.topics.contains_key(name))
             .collect();
         let mut validation = Validation { absent: BTreeSet::new(), results: RefCell::default() };
@@ -82,7 +82,7 @@ impl Mirror<'_> {
     ) -> Result<Configs, ToolError> {
         let source = replicas_of(topic).unwrap_or(1);
         let mut result: Rc<OnceCell<Accepted>> = Rc::default();
-        if validation.absent.contains(&topic.name) {
+        if validation.absent.contains(&self.prefix.topic(&topic.name)) {
             let NewTopic { partitions, configs, .. } = &spec.new;
             let details = (probe == Probe::Exact).then(|| (*partitions, configs.clone()));
             result =
