@@ -2,6 +2,7 @@
 
 mod changes;
 mod configs;
+mod dead_letters;
 mod field_check;
 mod groups;
 mod loops;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use super::dead_letters::DeadLetters;
 use super::routes::Routes;
 use super::{Checkpoints, Transform};
 use crate::client::{ClientError, Cluster, Consumer, Position};
@@ -43,6 +44,7 @@ pub struct Copier<'a> {
     pub(super) source: Source<'a>,
     pub(super) routes: Routes<'a>,
     pub(super) job: Job<'a>,
+    pub(super) dead_letters: Option<DeadLetters<'a>>,
     /// The source partitions that get checkpoints.
     pub(super) assigned: BTreeSet<TopicPartition>,
     /// What has happened in the source. The caller takes what it has handled.
@@ -81,6 +83,7 @@ impl<'a> Copier<'a> {
             source: new_source(params),
             routes,
             job,
+            dead_letters: None,
             assigned: BTreeSet::new(),
             changes: SourceChanges::default(),
             incomplete: BTreeMap::new(),
@@ -268,6 +271,9 @@ impl<'a> Copier<'a> {
     /// Flushes, and returns the checkpoint of each partition whose records were all delivered.
     pub(super) fn checkpoint(&mut self) -> Result<Checkpoints, ToolError> {
         self.job.flush()?;
+        if let Some(job) = self.dead_letter_job() {
+            job.flush()?;
+        }
         self.routes.check()?;
         let mut checkpoints = Checkpoints::new();
         for tp in self.assigned.iter().filter(|tp| !self.routes.has_failed(&tp.topic)) {
@@ -311,7 +317,13 @@ impl<'a> Copier<'a> {
 
     /// Returns what was written.
     pub fn totals(&self) -> Totals {
-        self.job.totals()
+        let totals = self.job.totals();
+        let Some(job) = self.dead_letter_job() else { return totals };
+        Totals { dead_letters: job.totals().dead_letters, ..totals }
+    }
+
+    fn dead_letter_job(&self) -> Option<&Job<'a>> {
+        self.dead_letters.as_ref()?.job.as_ref()
     }
 
     /// Ends the job, which aborts an open transaction.

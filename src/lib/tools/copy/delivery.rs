@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::client::{ClientError, DeliveryReport};
 use crate::tools::offset_map::OffsetMap;
+use crate::tools::write::job::DEAD_LETTER;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName, TopicPartition};
 
@@ -26,17 +27,21 @@ pub(super) struct DeliveryState {
 
 impl DeliveryState {
     pub fn on_delivery(&mut self, deliveries: &DeliveryReport) {
-        let failed = match deliveries.outcome() {
-            Ok(_) => self.on_acknowledged(deliveries).err(),
-            Err(error) => {
-                let offset = deliveries.tags().next().unwrap_or_default() & !REPARTITIONED;
-                self.first_undelivered.get_or_insert_with(|| (deliveries.tp().clone(), offset));
-                Some(failure(deliveries, offset, error))
-            }
-        };
-        if let Some(failure) = failed {
+        if deliveries.outcome().is_ok()
+            && let Err(failure) = self.on_acknowledged(deliveries)
+        {
             self.failures.entry(deliveries.tp().topic.clone()).or_insert(failure);
         }
+        self.on_failure(deliveries);
+    }
+
+    /// Notes a batch if it has failed.
+    pub fn on_failure(&mut self, deliveries: &DeliveryReport) {
+        let Err(error) = deliveries.outcome() else { return };
+        let offset = deliveries.tags().next().unwrap_or_default() & !(REPARTITIONED | DEAD_LETTER);
+        self.first_undelivered.get_or_insert_with(|| (deliveries.tp().clone(), offset));
+        let topic = deliveries.tp().topic.clone();
+        self.failures.entry(topic).or_insert_with(|| failure(deliveries, offset, error));
     }
 
     /// Updates the offset map. Fails if the target reuses offsets, as after an unclean election;

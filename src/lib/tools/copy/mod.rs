@@ -4,6 +4,7 @@
 
 mod checkpoints;
 mod copier;
+mod dead_letters;
 mod delivery;
 mod group;
 pub mod mirror;

@@ -46,6 +46,10 @@ pub struct CopyParams<'a> {
     pub txn: Option<&'a str>,
     /// Replaces the default topic of those checkpoints.
     pub progress_topic: Option<&'a TopicName>,
+    /// The topic for the records that cannot be processed.
+    pub dead_letter: Option<&'a TopicName>,
+    /// Whether the source's records may have data that must not reach the target's cluster.
+    pub masks: bool,
     /// The offsets or times to copy.
     pub range: OffsetRange,
     /// Identifies the selection and the edits of records. `None` if all are copied as they are.
@@ -288,6 +292,7 @@ impl<'a> CopyPlan<'a> {
         let checkpoints = &saved.checkpoints;
         self.check_filter(checkpoints)?;
         self.add_route(copier, &saved, target.partitions.len())?;
+        self.open_dead_letters(copier)?;
 
         let ends = self.check_source(copier, checkpoints)?;
         let offset_maps = match txn {

@@ -44,6 +44,12 @@ impl<'a> Routes<'a> {
         Arc::new(move |report| lock(&deliveries).on_delivery(report))
     }
 
+    /// Returns the callback for another job, whose failures are those of the copy too.
+    pub fn on_failure(&self) -> Arc<dyn Fn(&DeliveryReport) + Send + Sync> {
+        let deliveries = Arc::clone(&self.deliveries);
+        Arc::new(move |report| lock(&deliveries).on_failure(report))
+    }
+
     pub fn deliveries(&self) -> MutexGuard<'_, DeliveryState> {
         lock(&self.deliveries)
     }

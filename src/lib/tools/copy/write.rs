@@ -4,6 +4,7 @@
 
 use std::ops::ControlFlow;
 
+use super::dead_letters::DeadLetters;
 use super::delivery::REPARTITIONED;
 use super::routes::Route;
 use super::{Copier, source_truncated};
@@ -26,7 +27,8 @@ const REUSED_SLOW_BYTES_MIN: usize = 256 << 10;
 
 /// Selects and edits the records of a copy.
 pub trait Transform {
-    /// Returns what to write for a record. An error stops the copy.
+    /// Returns what to write for a record. An error stops the copy, unless it is
+    /// [`ToolErrorKind::RecordRejected`] and the copy has a dead-letter topic.
     fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError>;
 }
 
@@ -55,6 +57,7 @@ struct FetchWriter<'c, 'a> {
     end: Offset,
     route: &'c mut Route<'a>,
     job: &'c mut Job<'a>,
+    dead_letters: Option<&'c mut DeadLetters<'a>>,
 }
 
 /// A record that has passed the guards of its target.
@@ -97,7 +100,8 @@ impl Copier<'_> {
 
         let Some(route) = self.routes.writable(&tp.topic) else { return Ok(()) };
         let target = route.target.name().clone();
-        let mut writer = FetchWriter { fetched, end, route, job: &mut self.job };
+        let dead_letters = self.dead_letters.as_mut();
+        let mut writer = FetchWriter { fetched, end, route, job: &mut self.job, dead_letters };
         let failure = match writer.write_all(transform) {
             Ok(()) | Err(Stop::End) => None,
             Err(Stop::Refused(offset, error)) => self.on_refused(tp, offset, error),
@@ -160,8 +164,10 @@ impl FetchWriter<'_, '_> {
             if !matches!(transformed, Ok(Transformed::Unchanged)) {
                 self.release(batch, held.take())?;
             }
-            if let Transformed::Replaced(results) = transformed? {
-                return self.write_results(&results, record);
+            match transformed {
+                Ok(Transformed::Unchanged) => {}
+                Ok(Transformed::Replaced(results)) => return self.write_results(&results, record),
+                Err(stop) => return self.set_aside(record, stop),
             }
 
             let headers: Vec<Header<'_>> = record.headers.collect();
@@ -173,7 +179,10 @@ impl FetchWriter<'_, '_> {
                 }
                 self.release(batch, held.take())?;
             }
-            self.push(&admitted?, record)
+            match admitted {
+                Ok(admitted) => self.push(&admitted, record),
+                Err(stop) => self.set_aside(record, stop),
+            }
         };
         let flow = batch.for_each(&mut |record| match write(record) {
             Ok(()) => ControlFlow::Continue(()),
@@ -195,6 +204,19 @@ impl FetchWriter<'_, '_> {
             }
         }
         self.release(batch, held)
+    }
+
+    /// Makes a record a dead letter if `stop` concerns only that record, and else returns `stop`.
+    fn set_aside(&mut self, record: &ConsumerRecord<'_>, stop: Stop) -> Result<(), Stop> {
+        match (&mut self.dead_letters, &stop) {
+            (Some(letters), Stop::Refused(_, error) | Stop::Failed(error))
+                if matches!(error.kind, ToolErrorKind::RecordRejected) =>
+            {
+                let sent = letters.send(self.job, self.fetched.tp(), record, &error.message);
+                sent.map_err(Stop::Failed)
+            }
+            _ => Err(stop),
+        }
     }
 
     fn is_worth_reusing(&self, records: &CompressedRecords<'_>) -> bool {
@@ -238,7 +260,10 @@ impl FetchWriter<'_, '_> {
                 timestamp: result.timestamp.map(WallMs).or(original.timestamp),
                 partition: result.partition.and(original.partition),
             };
-            admitted.push(self.admit(new, buffers, source.offset)?);
+            match self.admit(new, buffers, source.offset) {
+                Ok(new) => admitted.push(new),
+                Err(stop) => return self.set_aside(source, stop),
+            }
         }
         for new in &admitted {
             self.push(new, source)?;

@@ -14,7 +14,7 @@ use anyhow::Context as _;
 use klog::client::{ClientError, ErrorCode};
 use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::internal::tools::copy::{Copier, CopyOutcome, Transform};
-use klog::internal::tools::read::pipeline::Map;
+use klog::internal::tools::read::pipeline::{Map, OnError};
 use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::TopicName;
 use serde_json::json;
@@ -37,6 +37,7 @@ use crate::process::signals;
 use crate::session::{self, registry};
 use klog::internal::registry::RegistryClient;
 use klog::internal::schema::Scalars;
+use klog::internal::tools::write::job::Totals;
 use klog::internal::tools::write::target::Subjects;
 
 pub fn command() -> Subcommand {
@@ -66,7 +67,7 @@ pub fn command() -> Subcommand {
                 "Keep copying the records that match, exactly once",
             ),
             (
-                "klog topic copy users users --to dev --map 'del(.value.email)'",
+                "klog topic copy users --to dev --map 'del(.value.email)'",
                 "Copy to the cluster 'dev', without a field",
             ),
         ])
@@ -84,10 +85,12 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let encodes = [args.key_schema.is_none(), args.value_schema.is_none()];
     args.key_schema.take_if(|schema| schema == RAW);
     args.value_schema.take_if(|schema| schema == RAW);
+    args.to = args.to_topic.take().unwrap_or_else(|| args.from.clone());
     let name = |text: &str| TopicName::new(text).map_err(ClientError::from);
     let from = name(&args.from)?;
     let to = name(&args.to)?;
     let progress_topic = args.progress_topic.as_deref().map(name).transpose()?;
+    let dead_letter = args.dead_letter.as_deref().map(name).transpose()?;
     if from == to && args.to_cluster.is_none() {
         return Err(Failure::usage("cannot copy a topic to itself").into());
     }
@@ -99,6 +102,10 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     // The first call decides. A hint that deletes or changes a topic means the target, whose name
     // the source may have too.
     target_ctx.as_ref().unwrap_or(ctx).repeat_broker_flags_in_hints();
+    if dead_letter.is_some() {
+        // The transform turns each skipped record into a dead letter.
+        args.filter.pipeline.on_error = Some(OnError::Skip);
+    }
     let mut filter = transform::parse_filter(&args, ctx)?;
     check_range(&args, &filter)?;
     let registries = Registries::find(&args, ctx, target_ctx.as_ref())?;
@@ -113,6 +120,8 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         to: &to,
         txn: args.txn.as_deref(),
         progress_topic: progress_topic.as_ref(),
+        dead_letter: dead_letter.as_ref(),
+        masks: args.map.is_some(),
         range: filter.range,
         filter_hash: filter.hash,
         released_filter_hash: filter.released_hash,
@@ -132,6 +141,12 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(existing) = &plan.existing_target {
         target::check_existing(&clusters, &args, &plan, existing)?;
     }
+    match plan.dead_letter_target() {
+        Err(error) if plan.keeps_dead_letters_in_source() => {
+            return Err(clusters.source_error(error.into()));
+        }
+        checked => checked?,
+    };
     plan.wait_for_source().map_err(|error| clusters.source_error(error.into()))?;
 
     fields::check(&plan, &mut filter, clusters.source.endpoint(), out)?;
@@ -151,7 +166,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         if let Some(new_target) = new_target {
             new_target.create(&clusters, &args)?;
         }
-        return print_summary(&from, &to, [0, 0], 0.0, None, out);
+        return print_summary(&from, &to, Totals::default(), 0.0, None, out);
     }
 
     let shutdown = signals::install(out)?;
@@ -270,7 +285,7 @@ fn copy_records<'a>(
     });
     let seconds = start_time.elapsed().as_secs_f64();
     let incomplete = interrupted.or(gap.map(Failure::from));
-    print_summary(from, to, [totals.records, totals.bytes], seconds, incomplete, out)
+    print_summary(from, to, totals, seconds, incomplete, out)
 }
 
 /// Says what a failed copy has left in the target. Returns the error to report.
@@ -315,7 +330,7 @@ fn describe_leftovers(to: &TopicName, txn: Option<&str>, stored_count: u64) -> S
 fn print_summary(
     from: &TopicName,
     to: &TopicName,
-    [records, bytes]: [u64; 2],
+    Totals { records, bytes, dead_letters }: Totals,
     seconds: f64,
     incomplete: Option<Failure>,
     out: Output,
@@ -328,6 +343,9 @@ fn print_summary(
             "bytes": bytes,
             "seconds": seconds,
         });
+        if dead_letters > 0 {
+            object["dead_letters"] = json!(dead_letters);
+        }
         if let Some(incomplete) = &incomplete {
             object["errors"] = json!([out.error_json(incomplete)]);
         }
@@ -336,8 +354,12 @@ fn print_summary(
         if let Some(failure) = &incomplete {
             out.error(failure);
         }
+        let letters = match dead_letters {
+            0 => String::new(),
+            count => format!(", {}", count_of(count, "dead letter")),
+        };
         out.info(format!(
-            "{}, {} from {from} to {to} in {seconds:.2} s",
+            "{}, {} from {from} to {to} in {seconds:.2} s{letters}",
             count_of(records, "record"),
             format_size(bytes)
         ));

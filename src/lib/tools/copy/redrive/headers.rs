@@ -44,6 +44,8 @@ pub struct ErrorHeaders<'a> {
     cause: Option<&'a [u8]>,
     /// The end of what the command of `klog consume --exec` wrote to stderr.
     pub stderr: Option<&'a [u8]>,
+    /// The id of the original's cluster, if a copy has written the dead letter to another one.
+    pub cluster: Option<&'a [u8]>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +59,7 @@ pub enum Framework {
     Connect,
     Streams,
     ShareGroup,
-    /// `klog consume --dead-letter`.
+    /// `--dead-letter` of `klog consume` and `klog topic copy`.
     Klog,
 }
 
@@ -68,6 +70,7 @@ enum Field {
     Error,
     Cause,
     Stderr,
+    Cluster,
 }
 
 impl<'a> ErrorHeaders<'a> {
@@ -83,8 +86,9 @@ impl<'a> ErrorHeaders<'a> {
             }
             let found = &mut all[framework as usize];
             if matches!(field, Field::Topic) {
-                // A silent command adds no such header, so an earlier one would remain.
+                // Not every failure adds these headers, so earlier ones would remain.
                 found.stderr = None;
+                found.cluster = None;
             }
             let slot = match field {
                 Field::Topic => &mut found.topic,
@@ -93,6 +97,7 @@ impl<'a> ErrorHeaders<'a> {
                 Field::Error => &mut found.error,
                 Field::Cause => &mut found.cause,
                 Field::Stderr => &mut found.stderr,
+                Field::Cluster => &mut found.cluster,
             };
             if framework != Framework::Quarkus || slot.is_none() {
                 *slot = header.value;
@@ -151,6 +156,7 @@ fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
         b"__klog.errors.offset" => (Klog, Field::Offset),
         b"__klog.errors.message" => (Klog, Field::Error),
         b"__klog.errors.stderr" => (Klog, Field::Stderr),
+        b"__klog.errors.cluster" => (Klog, Field::Cluster),
         _ => return None,
     })
 }

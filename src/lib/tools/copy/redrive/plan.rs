@@ -160,6 +160,16 @@ impl Planner<'_> {
         errors: &ErrorHeaders<'_>,
         contents: &Contents<'_>,
     ) -> Result<(), ToolError> {
+        // A topic with the original's name may be the copy, whose records have another form.
+        if let Some(cluster) = errors.cluster.filter(|_| self.plan.params.to.is_none())
+            && self.endpoint.client.cluster().id.as_deref().map(str::as_bytes) != Some(cluster)
+        {
+            let message = format!("its original topic is in cluster {}", excerpt(cluster));
+            return Err(cannot_redrive(message).hint(
+                "redrive it there after 'klog topic copy TOPIC --to CLUSTER --keep-schema-ids', or \
+                 choose a topic with --to",
+            ));
+        }
         let index = match self.plan.target_index(errors) {
             Some(index) => index,
             None => self.add_target(errors)?,

@@ -30,6 +30,9 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after a cancellation the last records and their commit may take.
 const CANCEL_GRACE: Duration = Duration::from_secs(3);
 
+/// Marks the tag of a record that counts as a dead letter, and not as written.
+pub(crate) const DEAD_LETTER: u64 = 1 << 62;
+
 /// What a job promises about its records.
 #[derive(Debug)]
 pub enum Guarantee {
@@ -61,6 +64,8 @@ pub struct Totals {
     pub records: u64,
     /// The size of the keys and values that were sent.
     pub bytes: u64,
+    /// The number of acknowledged dead letters, which the other totals leave out.
+    pub dead_letters: u64,
 }
 
 /// A producer with its transactions and progress. It reports stalls from a background task.
@@ -90,7 +95,17 @@ impl<'a> Job<'a> {
         params: JobParams,
         reporter: &'a dyn Reporter,
     ) -> Result<Job<'a>, ToolError> {
-        let activity = Arc::new(Activity::new(params.transactional_id().is_some()));
+        Job::on_side(Side::Target, to, params, reporter)
+    }
+
+    /// Like [`Self::new`]. A job that writes to a tool's source reports its outages as the source's.
+    pub(crate) fn on_side(
+        side: Side,
+        to: Endpoint<'a>,
+        params: JobParams,
+        reporter: &'a dyn Reporter,
+    ) -> Result<Job<'a>, ToolError> {
+        let activity = Arc::new(Activity::new(side, params.transactional_id().is_some()));
         let producer = to.wait(new_producer(to, &params, &activity))?;
         let is_paced = matches!(params.guarantee, Guarantee::Gapless | Guarantee::Resumable(_));
         Ok(Job {
@@ -168,7 +183,7 @@ impl<'a> Job<'a> {
         if pushed.is_ok() {
             let len = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
             let bytes_len = len(record.key) + len(record.value);
-            self.activity.on_sent(1, bytes_len);
+            self.activity.on_sent(1, if tag & DEAD_LETTER == 0 { bytes_len } else { 0 });
             if self.burst.is_some() {
                 let headers = record.headers.iter();
                 let headers_len: usize = headers.map(|it| it.key.len() + len(it.value)).sum();
@@ -317,7 +332,8 @@ impl<'a> Job<'a> {
             // Its records never time out. A target that is only slow gets them all.
             Guarantee::Gapless if self.params.follows => loop {
                 tokio::time::sleep(CANCEL_GRACE).await;
-                if self.reporter.status().is_some_and(|it| it.outage(Side::Target).is_some()) {
+                if self.reporter.status().is_some_and(|it| it.outage(self.activity.side).is_some())
+                {
                     return;
                 }
             },

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::Totals;
+use super::{DEAD_LETTER, Totals};
 use crate::client::{
     Client, ClientError, DeliveryReport, ErrorCode, Producer, RetryStatus, Topics,
 };
@@ -29,8 +29,8 @@ const SILENCE_MIN: Duration = Duration::from_secs(5);
 const UNLIMITED: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// What a job shares with its producer's callback and its watcher.
-#[derive(Default)]
 pub(super) struct Activity {
+    pub side: Side,
     pub is_transactional: bool,
     /// The number of restarts.
     generation: AtomicU64,
@@ -39,6 +39,7 @@ pub(super) struct Activity {
     ended: AtomicU64,
     stored: AtomicU64,
     bytes: AtomicU64,
+    dead_letters: AtomicU64,
     /// Whether a transaction has failed, and none was committed since.
     is_failing: AtomicBool,
     retry_status: Mutex<Arc<RetryStatus>>,
@@ -51,8 +52,19 @@ pub(super) struct Waiting<'a>(&'a Activity);
 pub(super) struct Watcher(JoinHandle<()>);
 
 impl Activity {
-    pub fn new(is_transactional: bool) -> Activity {
-        Activity { is_transactional, ..Activity::default() }
+    pub fn new(side: Side, is_transactional: bool) -> Activity {
+        Activity {
+            side,
+            is_transactional,
+            generation: AtomicU64::new(0),
+            started: AtomicU64::new(0),
+            ended: AtomicU64::new(0),
+            stored: AtomicU64::new(0),
+            bytes: AtomicU64::new(0),
+            dead_letters: AtomicU64::new(0),
+            is_failing: AtomicBool::new(false),
+            retry_status: Mutex::default(),
+        }
     }
 
     pub fn watch(&self, producer: &Producer) {
@@ -81,7 +93,9 @@ impl Activity {
     pub fn on_delivery(&self, report: &DeliveryReport) {
         self.ended.fetch_add(report.records_count(), Relaxed);
         if report.outcome().is_ok() {
-            self.stored.fetch_add(report.records_count(), Relaxed);
+            let is_letter = report.tags().next().is_some_and(|tag| tag & DEAD_LETTER != 0);
+            let counter = if is_letter { &self.dead_letters } else { &self.stored };
+            counter.fetch_add(report.records_count(), Relaxed);
         }
     }
 
@@ -91,7 +105,11 @@ impl Activity {
     }
 
     pub fn totals(&self) -> Totals {
-        Totals { records: self.stored.load(Relaxed), bytes: self.bytes.load(Relaxed) }
+        Totals {
+            records: self.stored.load(Relaxed),
+            bytes: self.bytes.load(Relaxed),
+            dead_letters: self.dead_letters.load(Relaxed),
+        }
     }
 
     /// Forgets the records that are pending or were aborted.
@@ -99,6 +117,11 @@ impl Activity {
         self.ended.store(self.started.load(Relaxed), Relaxed);
         self.stored.store(totals.records, Relaxed);
         self.bytes.store(totals.bytes, Relaxed);
+        self.dead_letters.store(totals.dead_letters, Relaxed);
+    }
+
+    fn acknowledged(&self) -> u64 {
+        self.stored.load(Relaxed) + self.dead_letters.load(Relaxed)
     }
 }
 
@@ -148,6 +171,7 @@ async fn watch(
     } else {
         format!("retrying for up to {} s (delivery.timeout.ms)", timeout.as_secs())
     };
+    let side = activity.side;
     let mut ended = 0;
     let mut stored = 0;
     let mut progress_at = Instant::now();
@@ -155,9 +179,9 @@ async fn watch(
         tokio::time::sleep(CHECK_INTERVAL).await;
         let has_ended_some = ended != activity.ended.load(Relaxed);
         ended = activity.ended.load(Relaxed);
-        let has_stored = stored < activity.stored.load(Relaxed);
-        stored = activity.stored.load(Relaxed);
-        if has_stored && !activity.is_transactional {
+        let has_stored = stored < activity.acknowledged();
+        stored = activity.acknowledged();
+        if has_stored && !activity.is_transactional && side == Side::Target {
             publish(activity.totals(), &*reporter);
         }
 
@@ -171,16 +195,16 @@ async fn watch(
         let mut cause = retries.stall_cause();
         // Records that time out end too, but only an acknowledgement ends the outage.
         if has_stored && !is_failing && cause.is_none() {
-            reporter.recovered(Side::Target);
+            reporter.recovered(side);
             continue;
         }
-        if is_idle && !follows {
+        if is_idle && (!follows || side == Side::Source) {
             continue;
         }
 
         cause = probe(&client).await.err().or(cause);
         // The stall may have ended during the probe.
-        if stored < activity.stored.load(Relaxed) && retries.stall_cause().is_none() {
+        if stored < activity.acknowledged() && retries.stall_cause().is_none() {
             continue;
         }
         if progress_at.elapsed() >= ERRORS_MIN {
@@ -190,8 +214,8 @@ async fn watch(
             cause.get_or_insert_with(|| timed_out("records are not acknowledged"));
         }
         match cause {
-            Some(cause) => reporter.outage(Side::Target, &cause, &action),
-            None if is_idle => reporter.recovered(Side::Target),
+            Some(cause) => reporter.outage(side, &cause, &action),
+            None if is_idle => reporter.recovered(side),
             None => {}
         }
     }

@@ -9,7 +9,11 @@ use crate::cmd::topic::filter::FilterArgs;
 pub struct CopyArgs {
     /// Source topic
     pub from: String,
-    /// Target topic
+    /// Target topic [default with --to: the source's name]
+    #[arg(id = "to", value_name = "TO", required_unless_present = "to_cluster")]
+    pub to_topic: Option<String>,
+    /// That name, or its default.
+    #[arg(skip)]
     pub to: String,
     /// Copy to this profile, local cluster or brokers
     ///
@@ -52,6 +56,12 @@ pub struct CopyArgs {
     /// Defaults to a name that starts with __klog-progress-.
     #[arg(long, value_name = "TOPIC", requires = "txn", hide_short_help = true)]
     pub progress_topic: Option<String>,
+    /// Write bad records to this topic and continue
+    ///
+    /// They keep the form that they have in the source, and 'klog topic redrive' sends them back.
+    /// The topic must exist in the target's cluster, or with --map in the source's.
+    #[arg(long, value_name = "TOPIC", conflicts_with_all = ["no_records", "on_error"])]
+    pub dead_letter: Option<String>,
     /// Show a few records before and after
     ///
     /// Nothing is created, registered or written.

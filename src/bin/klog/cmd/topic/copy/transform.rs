@@ -29,6 +29,7 @@ pub struct RecordTransform<'a> {
     worker: Worker,
     translators: Vec<(RecordPart, SchemaTranslator)>,
     pub deletions: Option<Deletions>,
+    has_dead_letters: bool,
     out: Output,
 }
 
@@ -104,6 +105,7 @@ impl<'a> RecordTransform<'a> {
             worker: filter.pipeline.worker(),
             translators,
             deletions: None,
+            has_dead_letters: args.dead_letter.is_some(),
             out,
         })
     }
@@ -165,6 +167,9 @@ impl<'a> RecordTransform<'a> {
         let failure = match &error {
             TranslateError::NoSourceRegistry(_) => unknown("--registry"),
             TranslateError::NoTargetRegistry(_) => unknown("--to-registry"),
+            TranslateError::Registry(cause) if self.has_dead_letters && cause.is_not_found() => {
+                return bad_record(format!("cannot copy its schema: {cause}"));
+            }
             TranslateError::Registry(cause) => error::classify(
                 &anyhow::Error::from(cause.clone()).context("cannot copy its schema"),
             ),
@@ -195,6 +200,10 @@ impl Transform for RecordTransform<'_> {
                 return Ok(Transformed::Replaced(tombstones));
             }
         }
+        let skipped = self.worker.problems().iter().find(|it| it.kind == ProblemKind::Skipped);
+        if let Some(problem) = skipped.filter(|_| self.has_dead_letters) {
+            return Err(bad_record(problem.message.clone()));
+        }
         self.filter.problem_counts.add(self.worker.problems());
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
 
@@ -208,6 +217,11 @@ impl Transform for RecordTransform<'_> {
         }
         Ok(if is_unchanged { Transformed::Unchanged } else { Transformed::Replaced(results) })
     }
+}
+
+/// Returns the error that makes a record a dead letter.
+fn bad_record(message: String) -> ToolError {
+    ToolError { kind: ToolErrorKind::RecordRejected, message, hint: None }
 }
 
 /// Validates the filters and `--map`. A schema flag alone converts every record.
