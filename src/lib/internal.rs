@@ -155,10 +155,11 @@ pub mod os {
     pub mod sys {
         pub use crate::os::sys::{
             SPAWN_SESSION, all_pids, command_line, evict, exit_status, grow_pipe, host_name,
-            ignores_signal, is_from_terminal, is_per_process, memory_use, mount_points,
-            open_process, parent_of, path_of, pipe_id, raise_descriptor_limit, sockets_of,
-            stdin_has_writers, unread_pipe_bytes, unsent_bytes, variables, wait_for_exited_child,
-            wait_readable, wait_readable_unless, write_without_blocking,
+            ignores_signal, inheritable_descriptors, is_from_terminal, is_per_process, memory_use,
+            mount_points, open_for_writing, open_process, parent_of, path_of, pipe_id,
+            raise_descriptor_limit, sockets_of, stdin_has_writers, unread_pipe_bytes, unsent_bytes,
+            variables, wait_for_exited_child, wait_readable, wait_readable_unless,
+            was_stdout_closed, write_without_blocking,
         };
     }
 }

@@ -101,8 +101,9 @@ fn healthy_reader_gets_its_records_committed() {
         ("all=$(TAKE -e | cat)", RECORDS_COUNT),
         ("TAKE -e > file", RECORDS_COUNT),
         ("TAKE -c 3 | while read -r x; do false; true; done", 3),
-        // None of these readers sees the end of its input while klog runs.
         ("TAKE -c 3 2>&1 | cat", 3),
+        // None of these readers sees the end of its input while klog runs.
+        ("timeout 60 TAKE -c 3 | sort", 3),
         ("{ TAKE -c 3; TAKE -c 3 | cat; true; } | cat", 6),
         ("TAKE -c 3 > >(cat)", 3),
         ("while read -r x; do env false; true; done < <(TAKE -c 3); true", 3),
@@ -114,6 +115,63 @@ fn healthy_reader_gets_its_records_committed() {
             assert_eq!(shell.run(&script), (Some(0), String::new()), "{script}");
             assert_eq!(shell.offset(&group), *offset, "{script}");
         }
+    }
+}
+
+/// `sort` fails only at the end of its input. [`Shell::run`] also waits for the process that outlives
+/// klog, because that has the shell's stderr.
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
+fn group_moves_back_although_its_pipe_has_another_writer() {
+    let Some(shell) = Shell::start() else { return };
+    let scripts = [
+        ("TAKE -e 2>&1 | sort > /dev/full", 1),
+        ("timeout 60 TAKE -e | sort > /dev/full", 0),
+        ("timeout 60 TAKE -e 2>&1 | cat | sort > /dev/full", 0),
+        ("{ TAKE -e; true; } | sort > /dev/full", 0),
+        ("TAKE -e > >(sort > /dev/full)", 0),
+    ];
+    for flag in GROUP_FLAGS {
+        for (index, (script, expected)) in scripts.iter().enumerate() {
+            let group = format!("g{flag}{index}");
+            let script = format!("TAKE -c 1; {script}");
+            let script = script.replace("TAKE", &format!("klog consume t {flag} {group}"));
+            let (code, stderr) = shell.run(&script);
+            assert!(
+                code == Some(*expected)
+                    && stderr.contains("'sort' ended with exit status: 2")
+                    && stderr.contains("the next run starts at t-0 offset 1"),
+                "{script}: {code:?} {stderr}"
+            );
+            assert_eq!(shell.offset(&group), 1, "{script}");
+        }
+    }
+}
+
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
+fn error_of_a_run_reaches_the_reader_of_both_streams() {
+    let Some(shell) = Shell::start() else { return };
+    let failing = "--jq 'if .offset < 3 then .value else error(\"late\") end'";
+    for flag in GROUP_FLAGS {
+        let take = format!("klog consume t {flag} g{flag} -e {failing}");
+        let outcome = shell.run(&format!("{take} 2>&1 | grep -c 'failed.*late' >&2"));
+        assert_eq!(outcome, (Some(1), "1\n".to_owned()), "{flag}");
+    }
+}
+
+#[test]
+fn group_refuses_a_closed_stdout() {
+    let node = Node::start();
+    ok(&node, &["produce", "t"], b"1\n");
+    for flag in GROUP_FLAGS {
+        let take = ["consume", "t", "-e", flag, &format!("g{flag}")].map(str::to_owned);
+        let mut command = Command::new("sh");
+        command.args(["-c", r#""$0" "$@" >&-"#, env!("CARGO_BIN_EXE_klog"), "-b", node.address()]);
+        let output = output_within(command.args(&take), TEST_TIMEOUT);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && stderr.contains("stdout is closed"), "{stderr}");
+        assert_eq!(text(&node, &take.each_ref().map(String::as_str)), "1\n");
     }
 }
 

@@ -355,6 +355,16 @@ pub fn stdin_has_writers(pid: i32, pipe: u64) -> bool {
         && !polled[0].revents().contains(PollFlags::HUP)
 }
 
+/// Opens the file behind a descriptor of a process for appending. For a pipe, that is its write end.
+pub fn open_for_writing(pid: i32, descriptor: RawFd) -> io::Result<File> {
+    let mut options = File::options();
+    options.append(true).custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY);
+    let file = options.open(format!("/proc/{pid}/fd/{descriptor}"))?;
+    // Only the opening of a named pipe must not block.
+    rustix::io::ioctl_fionbio(&file, false)?;
+    Ok(file)
+}
+
 /// Returns the pid that holds the `flock` on a file.
 pub fn lock_holder(path: &Path) -> Option<i32> {
     let inode = fs::metadata(path).ok()?.ino();

@@ -198,7 +198,7 @@ pub fn wait_for_exited_child() -> io::Result<i32> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// This and the next three serve only processes with a handle, and macOS has no handles.
+/// This and the next four serve only processes with a handle, and macOS has no handles.
 pub fn parent_of(_pid: i32) -> Option<i32> {
     None
 }
@@ -213,6 +213,10 @@ pub fn pipe_id(_pid: i32, _descriptor: RawFd) -> Option<u64> {
 
 pub fn stdin_has_writers(_pid: i32, _pipe: u64) -> bool {
     true
+}
+
+pub fn open_for_writing(_pid: i32, _descriptor: RawFd) -> io::Result<std::fs::File> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// macOS does not record who holds an `flock`.

@@ -12,6 +12,7 @@ mod calls;
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
 #[path = "portable.rs"]
 mod calls;
+mod closed_stdout;
 #[cfg(target_os = "linux")]
 #[path = "linux.rs"]
 mod native;
@@ -34,6 +35,7 @@ use rustix::net::{AddressFamily, SocketType, sockopt};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub use calls::*;
+pub use closed_stdout::was_stdout_closed;
 pub use native::*;
 pub(crate) use uptime::uptime;
 

@@ -24,15 +24,13 @@ impl Poller<'_, '_> {
             return if merge.is_due() { self.emit_merged(false) } else { Ok(false) };
         }
 
-        let index = sink.stdout.index(tp);
+        let index = sink.index(tp);
         let flow = sink.print_batches(Printing { consumer: &source.consumer, fetched, index, end });
         match flow.break_value().transpose()? {
             Some(StopReason::CountReached) => return Ok(true),
             Some(StopReason::Revoked) => source.reopen(tp),
             // Transaction markers, aborted records and filtered records also count as consumed.
-            Some(StopReason::RangeEnd) | None => {
-                sink.stdout.skip_to(index, read_up_to(fetched, end))
-            }
+            Some(StopReason::RangeEnd) | None => sink.skip_to(index, read_up_to(fetched, end)),
         }
         Ok(false)
     }
@@ -87,11 +85,11 @@ impl Poller<'_, '_> {
             })?;
             let policy = WaitPolicy { open: source.open(), wait_max, behind: behind.clone() };
             for (tp, item) in merge.round(policy) {
-                let index = sink.stdout.index(tp);
+                let index = sink.index(tp);
                 let record = match item {
                     Item::Record(record) => record,
                     Item::SkipTo(next) => {
-                        sink.stdout.skip_to(index, next);
+                        sink.skip_to(index, next);
                         continue;
                     }
                 };

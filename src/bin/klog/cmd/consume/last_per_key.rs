@@ -312,7 +312,7 @@ fn print_selected(
     partition: &mut Partition,
     fetched: &Fetched,
 ) -> anyhow::Result<ControlFlow<()>> {
-    let index = sink.stdout.index(fetched.tp());
+    let index = sink.index(fetched.tp());
     let limit = partition.limit(fetched);
     let is_wanted = partition.replaced < partition.vanished.len()
         || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);

@@ -14,6 +14,7 @@ use super::committer::Committer;
 use super::mode::Mode;
 use super::options::Options;
 use super::processed::{Processed, RunEnd, wait_for_reader};
+use super::read_offsets::ReadOffsets;
 use super::replay::{list_offsets, not_moved_back};
 use super::stdout::TrackedStdout;
 use crate::error::{self, Code, Failure};
@@ -25,6 +26,7 @@ const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
 
 pub struct Membership {
     pub committer: Committer,
+    pub offsets: ReadOffsets,
     /// The partitions that the group assigned. The consumer lists revoked partitions until the next
     /// poll, even if another member already has them.
     pub owned: BTreeSet<TopicPartition>,
@@ -42,6 +44,7 @@ impl Membership {
         let has_explicit_start = options.range.from.is_some_and(|expr| expr != OffsetExpr::Stored);
         Some(Membership {
             committer: Committer::new(&session.client.config().consumer, session.out),
+            offsets: ReadOffsets::default(),
             owned: BTreeSet::new(),
             resume_notice: has_explicit_start.then(|| group.to_owned()),
             finished_count: mode.exec().map(|_| 0),
@@ -52,16 +55,17 @@ impl Membership {
     /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
     /// stdout or finished by `--exec`. Fails if stdout is a file that cannot be synced.
     pub fn positions(
-        &self,
+        &mut self,
         consumer: &Consumer,
         stdout: &mut TrackedStdout,
     ) -> io::Result<BTreeMap<TopicPartition, Offset>> {
         for tp in &self.owned {
             if let Some(at) = consumer.position(tp) {
-                stdout.set_start(tp, at);
+                self.offsets.set_start(tp, at);
             }
         }
-        let positions = stdout.positions();
+        self.offsets.advance(stdout.read());
+        let positions = self.offsets.positions();
         if self.committer.is_enabled() {
             stdout.sync()?;
         }
@@ -73,6 +77,8 @@ impl Membership {
         consumer: &Consumer,
         stdout: &mut TrackedStdout,
     ) -> anyhow::Result<()> {
+        // This also frees what is stored for each unread record.
+        self.offsets.advance(stdout.read());
         if !self.committer.is_due() {
             return Ok(());
         }
@@ -119,22 +125,30 @@ impl Membership {
         }
         let keep_alive = || consumer.keep_alive();
         let processed = wait_for_reader(stdout, end, shutdown, &keep_alive).await;
-        let (reason, undone) = match &processed {
-            Processed::AllRead => return self.commit_final(consumer, stdout, records_count).await,
+        self.offsets.advance(stdout.read());
+        let has_succeeded = matches!(processed, Processed::BeforeLastRead);
+        let (mut message, undone) = match processed {
+            Processed::AllRead(watcher) => {
+                let committed = self.commit_final(consumer, stdout, records_count).await;
+                if let Some(watcher) = watcher {
+                    watcher.hand_over(&self.offsets.undo_all());
+                }
+                return committed;
+            }
             Processed::BeforeLastRead => (
-                "the reader of stdout exited early, and may have dropped records that it had read",
-                stdout.undo_last_read(),
+                "the reader of stdout exited early, and may have dropped records that it had read"
+                    .to_owned(),
+                self.offsets.undo_last_read(),
             ),
-            Processed::Nothing(reason) => (reason.as_str(), stdout.undo_all()),
+            Processed::Nothing(reason) => (reason, self.offsets.undo_all()),
         };
 
         let committed = self.commit_final(consumer, stdout, records_count).await;
-        let positions = stdout.positions();
+        let positions = self.offsets.positions();
         let (moved, stuck): (BTreeMap<_, _>, BTreeMap<_, _>) =
             undone.into_iter().partition(|(tp, _)| {
                 positions.get(tp).is_some_and(|offset| self.committer.is_committed(tp, *offset))
             });
-        let mut message = reason.to_owned();
         if !moved.is_empty() {
             message += &format!("; the next run starts at {}", list_offsets(&moved));
         }
@@ -146,7 +160,7 @@ impl Membership {
             };
             return Err(not_moved_back(&stuck, &cause).into());
         }
-        if processed == Processed::BeforeLastRead {
+        if has_succeeded {
             self.out.warn(message);
             return committed;
         }

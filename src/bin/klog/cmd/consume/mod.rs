@@ -1,7 +1,7 @@
 //! `klog consume`: prints records to stdout, up to an end or indefinitely (follow mode).
 //!
 //! `Source (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) →
-//! Committer (in a group)`
+//! ReadOffsets → Committer (in a group)`
 //!
 //! `run.rs` starts the loop of a `Mode`: `poll.rs` for ranges and groups, `tail.rs`,
 //! `last_per_key.rs`, `exec/member.rs` or `share/`. All but the last write to a `Sink`.
@@ -25,6 +25,7 @@ mod pipeline;
 mod poll;
 mod printer;
 mod processed;
+mod read_offsets;
 mod reading;
 mod replay;
 mod run;
@@ -36,5 +37,7 @@ mod share;
 mod sink;
 mod stdout;
 mod tail;
+mod watcher;
+mod watcher_process;
 
 pub use command::command;

@@ -35,7 +35,7 @@ pub(super) type Flow = ControlFlow<anyhow::Result<StopReason>>;
 pub(super) struct Printing<'f> {
     pub consumer: &'f Consumer,
     pub fetched: &'f Fetched,
-    /// The partition's index in stdout.
+    /// The partition's index in the sink.
     pub index: usize,
     /// The end of the partition's range.
     pub end: Option<Offset>,

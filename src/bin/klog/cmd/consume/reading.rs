@@ -84,7 +84,7 @@ impl<'r, 'a> Reading<'r, 'a> {
                 for tp in &partitions {
                     self.forget(tp, self.source.has_end());
                     if !self.source.has_end() {
-                        self.sink.stdout.rewind(tp, Offset::ZERO);
+                        self.sink.rewind(tp, Offset::ZERO);
                     }
                 }
             }
@@ -112,10 +112,10 @@ impl<'r, 'a> Reading<'r, 'a> {
             self.first_ends.entry(tp.clone()).or_insert(end);
         }
         if self.owns(tp) {
-            self.sink.stdout.set_start(tp, fetched.from_offset());
+            self.membership().offsets.set_start(tp, fetched.from_offset());
         }
         if let Some(rewound) = fetched.rewound() {
-            self.sink.stdout.rewind(tp, rewound.start);
+            self.sink.rewind(tp, rewound.start);
             // The committed offset may be reached again with another leader epoch, and must then be
             // committed again.
             if let Some(membership) = &mut self.sink.membership {
@@ -153,14 +153,13 @@ impl<'r, 'a> Reading<'r, 'a> {
     /// Lets the group commit positions that have advanced without a record, or the next member
     /// would reset to a different offset. The caller still holds records of the `unfinished`.
     pub fn commit_idle_positions(&mut self, unfinished: &BTreeSet<TopicPartition>) {
-        if self.sink.membership.is_none() {
-            return;
-        }
-        for (tp, committable) in self.sink.stdout.positions() {
+        let Some(membership) = &mut self.sink.membership else { return };
+        membership.offsets.advance(self.sink.stdout.read());
+        for (tp, committable) in membership.offsets.positions() {
             let next = self.source.position(&tp).filter(|next| committable < *next);
             if let Some(next) = next.filter(|_| !unfinished.contains(&tp)) {
-                let index = self.sink.stdout.index(&tp);
-                self.sink.stdout.skip_to(index, next);
+                let index = self.sink.index(&tp);
+                self.sink.skip_to(index, next);
             }
         }
     }
@@ -176,7 +175,7 @@ impl<'r, 'a> Reading<'r, 'a> {
         };
         let Resumed { partitions, restarted } = resumed?;
         for tp in &restarted {
-            self.sink.stdout.rewind(tp, Offset::ZERO);
+            self.sink.rewind(tp, Offset::ZERO);
         }
         if partitions.is_empty() {
             return Ok(());
@@ -214,8 +213,8 @@ impl<'r, 'a> Reading<'r, 'a> {
     /// committed there.
     pub fn forget(&mut self, tp: &TopicPartition, disowns: bool) {
         self.first_ends.remove(tp);
-        self.sink.stdout.forget(tp);
         if let Some(membership) = &mut self.sink.membership {
+            membership.offsets.forget(tp);
             membership.committer.forget(tp);
             if disowns {
                 membership.owned.remove(tp);

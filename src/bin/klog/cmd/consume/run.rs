@@ -15,7 +15,7 @@ use super::mode::Mode;
 use super::options::{AUTO_COMMIT, Options};
 use super::sink::Sink;
 use super::tail::TailSearch;
-use super::{last_per_key, poll, selection, share};
+use super::{last_per_key, poll, processed, selection, share, watcher_process};
 use crate::cmd::pipeline::narrow;
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
@@ -29,6 +29,12 @@ const FETCH_MIN_BYTES: (&str, &str) = ("fetch.min.bytes", "1");
 
 pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     let mode = Mode::new(&args, &ctx.connection)?;
+    if let Some(pipe) = watcher_process::watched_pipe() {
+        return watcher_process::run(pipe, &mode, ctx);
+    }
+    if matches!(mode, Mode::Group(_) | Mode::Share(_, None)) {
+        processed::require_stdout()?;
+    }
     let runner = mode.exec().map(|exec| Runner::start(exec, ctx.out)).transpose()?;
     let mut options = Options::new(&args, ctx)?;
     if let Some(exec) = mode.exec() {

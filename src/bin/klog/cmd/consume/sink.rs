@@ -16,7 +16,7 @@ use super::membership::Membership;
 use super::mode::Mode;
 use super::options::{Layout, Options};
 use super::printer::Printer;
-use super::processed::RunEnd;
+use super::processed::{RunEnd, report_before_closing};
 use super::search_progress::SearchProgress;
 use super::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
 use crate::error::{self, Code, FAILED, Failure, SilentExit};
@@ -117,7 +117,8 @@ impl<'a> Sink<'a> {
         if self.printer.csv.is_full() {
             self.release_rows();
         }
-        let is_due = self.stdout.end_record(index, next);
+        let is_due = self.stdout.end_record();
+        self.skip_to(index, next);
         if self.options.count.is_some_and(|count| self.printer.printed >= count) {
             return Ok(Some(StopReason::CountReached));
         }
@@ -125,6 +126,26 @@ impl<'a> Sink<'a> {
             self.flush(consumer, FlushUntil::Written)?;
         }
         Ok((is_due && consumer.is_revocation_pending(tp)).then_some(StopReason::Revoked))
+    }
+
+    /// Returns the index that identifies `tp` in [`Sink::finish_record`] and [`Sink::skip_to`].
+    pub fn index(&mut self, tp: &TopicPartition) -> usize {
+        self.membership.as_mut().map_or(0, |membership| membership.offsets.index(tp))
+    }
+
+    /// Lets a group commit `next` once all output so far is read.
+    #[inline]
+    pub fn skip_to(&mut self, index: usize, next: Offset) {
+        if let Some(membership) = &mut self.membership {
+            membership.offsets.add(index, next, self.stdout.total_len());
+        }
+    }
+
+    /// Keeps a group from committing an offset past `end`, where the log was truncated.
+    pub fn rewind(&mut self, tp: &TopicPartition, end: Offset) {
+        if let Some(membership) = &mut self.membership {
+            membership.offsets.rewind(tp, end);
+        }
     }
 
     /// Prints a record that was buffered, and completes it like [`Sink::finish_record`].
@@ -264,7 +285,7 @@ impl<'a> Sink<'a> {
         };
         let closed = self.stdout.close().map_err(anyhow::Error::from);
         let has_failed = result.is_err();
-        let result = result.and(drained).and(closed);
+        let result = report_before_closing(result.and(drained).and(closed), self.out);
         let end = RunEnd::new(is_bounded, result.is_ok());
         let committed = match &mut self.membership {
             Some(membership) => {

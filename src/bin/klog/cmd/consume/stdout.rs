@@ -1,5 +1,5 @@
-//! Tracks which records the process on the other end of stdout has read, so that a group commits
-//! only those.
+//! Tracks how many bytes the process on the other end of stdout has read, so that a group commits
+//! only those records.
 //!
 //! ```text
 //! record → buffer → write(2) → pipe → reader
@@ -19,10 +19,8 @@
 //! macOS cannot measure sockets and named pipes. A record then counts as read only once more than a
 //! full pipe was written after it.
 //!
-//! A reader can fail on what it has read, so each advance of an offset can be undone. A file is
-//! synced before its records are committed.
+//! A file is synced before its records are committed.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
@@ -31,8 +29,6 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use klog::internal::os::{is_unsupported, sync_dir, sys};
-use klog::internal::types::CollectMap as _;
-use klog::types::{Offset, TopicPartition};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
@@ -60,14 +56,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Why records count as read late, and how to avoid it.
 pub const UNMEASURABLE: &str = "this system cannot tell how much of a socket or named pipe was \
      read; pipe the output through 'cat'";
-
-/// The position in the byte stream where a record ends, and the offset after that record.
-#[derive(Debug)]
-struct Boundary {
-    end: u64,
-    tp: usize,
-    next: Offset,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FileKind {
@@ -100,7 +88,7 @@ impl FileKind {
 pub enum FlushUntil {
     /// When the buffer is written. While steps are small, the flush also waits for the reader.
     Written,
-    /// When the reader has read the buffer. Without offset tracking, this is the same as `Written`.
+    /// When the reader has read the buffer. Unless reads are tracked, this is the same as `Written`.
     Read,
 }
 
@@ -110,6 +98,14 @@ pub enum FlushProgress {
     Complete,
     Partial,
     Stalled,
+}
+
+/// How many bytes are known to be read.
+#[derive(Clone, Copy, Debug)]
+pub struct ReadLen {
+    pub all: u64,
+    /// The reader has come back for more after these.
+    pub before_last_read: u64,
 }
 
 /// What a regular file needs before the next commit.
@@ -123,7 +119,7 @@ enum SyncState {
     Failed,
 }
 
-/// Buffered stdout that knows the offset of the last record read from the pipe.
+/// Buffered stdout that knows how much of it was written and read.
 pub struct TrackedStdout {
     file: File,
     kind: FileKind,
@@ -150,24 +146,14 @@ pub struct TrackedStdout {
     /// Where the records end that go through the pipe one at a time.
     single_steps_len: u64,
     records: u64,
-    /// True only in a group.
-    tracks_offsets: bool,
-    boundaries: VecDeque<Boundary>,
-    /// The index of each partition, as used in `boundaries` and `read_offsets`.
-    partitions: BTreeMap<TopicPartition, usize>,
-    /// The offset after the last record that is known to be read, by partition index.
-    read_offsets: BTreeMap<usize, Offset>,
-    /// What the last read may have changed in `read_offsets`: the `read_len` at each change, and the
-    /// offset before it.
-    undo_log: VecDeque<Boundary>,
-    /// The lowest offset of each partition that has left `undo_log`.
-    first_offsets: BTreeMap<usize, Offset>,
+    /// Whether reads matter, as they do in a group.
+    tracks_reads: bool,
     pipeline: Pipeline,
     sync_state: SyncState,
 }
 
 impl TrackedStdout {
-    pub fn open(tracks_offsets: bool) -> io::Result<TrackedStdout> {
+    pub fn open(tracks_reads: bool) -> io::Result<TrackedStdout> {
         let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let kind = match file.metadata()?.file_type() {
             file_type if file_type.is_fifo() => FileKind::Pipe,
@@ -175,13 +161,13 @@ impl TrackedStdout {
             file_type if file_type.is_file() => FileKind::Regular,
             _ => FileKind::Other,
         };
-        Ok(TrackedStdout::new(file, kind, tracks_offsets, FileKind::unread))
+        Ok(TrackedStdout::new(file, kind, tracks_reads, FileKind::unread))
     }
 
     fn new(
         file: File,
         kind: FileKind,
-        tracks_offsets: bool,
+        tracks_reads: bool,
         measure: fn(FileKind, &File) -> Option<u64>,
     ) -> TrackedStdout {
         let is_measurable = measure(kind, &file).is_some() || is_peer_closed(&file);
@@ -192,7 +178,7 @@ impl TrackedStdout {
             is_measurable,
             buffer: Vec::with_capacity(FLUSH_BYTES * 2),
             buffer_written: 0,
-            step_bytes: if tracks_offsets && is_measurable && kind.has_reader() {
+            step_bytes: if tracks_reads && is_measurable && kind.has_reader() {
                 1
             } else {
                 FLUSH_BYTES
@@ -204,12 +190,7 @@ impl TrackedStdout {
             before_last_read_len: 0,
             single_steps_len: 0,
             records: 0,
-            tracks_offsets,
-            boundaries: VecDeque::new(),
-            partitions: BTreeMap::new(),
-            read_offsets: BTreeMap::new(),
-            undo_log: VecDeque::new(),
-            first_offsets: BTreeMap::new(),
+            tracks_reads,
             pipeline: Pipeline::default(),
             sync_state: SyncState::Never,
         }
@@ -220,68 +201,20 @@ impl TrackedStdout {
         self.is_measurable
     }
 
-    /// Returns the index that identifies `tp` in [`TrackedStdout::end_record`] and
-    /// [`TrackedStdout::skip_to`].
-    pub fn index(&mut self, tp: &TopicPartition) -> usize {
-        if let Some(index) = self.partitions.get(tp) {
-            return *index;
-        }
-        let index = self.partitions.len();
-        self.partitions.insert(tp.clone(), index);
-        index
-    }
-
-    /// Sets the offset where consumption of `tp` started, unless `tp` already has a position. That
-    /// offset can be committed at once.
-    pub fn set_start(&mut self, tp: &TopicPartition, at: Offset) {
-        if self.tracks_offsets {
-            let index = self.index(tp);
-            self.read_offsets.entry(index).or_insert(at);
-        }
-    }
-
     /// Returns the buffer to append the next record to.
     #[inline]
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer
     }
 
-    /// Marks the end of a record in the buffer. `next` is the offset after it. Returns whether a
-    /// flush is due.
+    /// Marks the end of a record in the buffer. Returns whether a flush is due.
     #[inline]
-    pub fn end_record(&mut self, tp: usize, next: Offset) -> bool {
+    pub fn end_record(&mut self) -> bool {
         self.records += 1;
-        if self.tracks_offsets {
-            self.add_boundary(tp, next);
-            if self.is_measurable && self.records <= SINGLE_STEP_RECORDS {
-                self.single_steps_len = self.total_len();
-            }
+        if self.records <= SINGLE_STEP_RECORDS && self.is_measurable {
+            self.single_steps_len = self.total_len();
         }
         self.buffer.len() >= self.step_bytes
-    }
-
-    /// Advances a partition to `next` without output. The skipped offsets count as read once the
-    /// previous record is.
-    pub fn skip_to(&mut self, tp: usize, next: Offset) {
-        if self.tracks_offsets {
-            self.add_boundary(tp, next);
-        }
-    }
-
-    /// Boundaries of one partition at the same byte position are merged, so skipped records use no
-    /// memory.
-    fn add_boundary(&mut self, tp: usize, next: Offset) {
-        let end = self.total_len();
-        match self
-            .boundaries
-            .iter_mut()
-            .rev()
-            .take_while(|boundary| boundary.end == end)
-            .find(|boundary| boundary.tp == tp)
-        {
-            Some(boundary) => boundary.next = next,
-            None => self.boundaries.push_back(Boundary { end, tp, next }),
-        }
     }
 
     /// Returns the number of bytes that are not yet written.
@@ -294,16 +227,10 @@ impl TrackedStdout {
         self.written + self.buffered_len() as u64
     }
 
-    /// Returns the number of bytes that are known to be read.
-    pub fn read_len(&mut self) -> u64 {
+    /// Measures how much the reader has read.
+    pub fn read(&mut self) -> ReadLen {
         self.update_read();
-        self.read_len
-    }
-
-    /// Returns the number of bytes that precede the reader's last read.
-    pub fn before_last_read_len(&mut self) -> u64 {
-        self.update_read();
-        self.before_last_read_len
+        ReadLen { all: self.read_len, before_last_read: self.before_last_read_len }
     }
 
     /// Returns whether the reader has never got more than one record at a time.
@@ -322,7 +249,7 @@ impl TrackedStdout {
         let deadline = Instant::now() + wait;
         self.update_read();
         let before = (self.written, self.unread());
-        let waits_for_read = self.tracks_offsets
+        let waits_for_read = self.tracks_reads
             && self.is_measurable
             && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
         // A reader can exit as soon as it has its first record.
@@ -345,7 +272,7 @@ impl TrackedStdout {
 
     /// Adapts the step to the time that the last flush of `bytes_len` bytes took.
     pub fn adjust_step(&mut self, bytes_len: usize, elapsed: Duration) {
-        if !self.tracks_offsets || !self.kind.has_reader() || self.records < SINGLE_STEP_RECORDS {
+        if !self.tracks_reads || !self.kind.has_reader() || self.records < SINGLE_STEP_RECORDS {
             return;
         }
         if elapsed > SLOW_STEP {
@@ -381,9 +308,8 @@ impl TrackedStdout {
         if self.knows_reader()
             && let Ok(null) = File::options().write(true).open("/dev/null")
         {
-            // `--json` prints errors to stdout, and they must still be seen. If this fails, the
-            // pipe keeps a writer, and the caller does not wait for long.
-            let _ = rustix::stdio::dup2_stdout(io::stderr());
+            // If this fails, the pipe keeps a writer, and the caller does not wait for long.
+            let _ = self.pipeline.close_input();
             self.file = null;
             self.measure = |_, _| None;
         }
@@ -391,8 +317,15 @@ impl TrackedStdout {
     }
 
     fn discover_pipeline(&mut self) {
-        if self.tracks_offsets && self.kind == FileKind::Pipe {
+        if self.tracks_reads && self.kind == FileKind::Pipe {
             self.pipeline.discover();
+        }
+    }
+
+    /// Notes that stdout has changed since the last sync, possibly in another process.
+    pub fn note_write(&mut self) {
+        if self.sync_state == SyncState::Clean {
+            self.sync_state = SyncState::Dirty;
         }
     }
 
@@ -424,8 +357,7 @@ impl TrackedStdout {
         }
     }
 
-    /// Returns whether a live reader may still read records that [`TrackedStdout::positions`] does
-    /// not include.
+    /// Returns whether a live reader may still read more than [`TrackedStdout::read`] reports.
     pub fn has_unread(&mut self) -> bool {
         let is_all_read = self.update_read();
         !is_all_read && !self.is_reader_closed()
@@ -445,6 +377,7 @@ impl TrackedStdout {
                 Ok(count) => {
                     self.buffer_written += count;
                     self.written += count as u64;
+                    self.note_write();
                 }
                 Err(Errno::OPNOTSUPP | Errno::NOSYS) if self.has_nowait => self.has_nowait = false,
                 Err(Errno::AGAIN | Errno::INTR) => (),
@@ -466,91 +399,6 @@ impl TrackedStdout {
         self.buffer.clear();
         self.buffer_written = 0;
         Ok(true)
-    }
-
-    /// Marks the records that end within the first `bytes` bytes as read.
-    fn advance(&mut self, bytes: u64) {
-        while let Some(boundary) = self.boundaries.front().filter(|boundary| boundary.end <= bytes)
-        {
-            let Boundary { tp, next, .. } = *boundary;
-            self.boundaries.pop_front();
-            if self.sync_state == SyncState::Clean {
-                self.sync_state = SyncState::Dirty;
-            }
-            let previous = self.read_offsets.insert(tp, next).filter(|previous| *previous != next);
-            let mut logged = self.undo_log.iter().rev().take_while(|entry| entry.end == bytes);
-            if let Some(previous) = previous
-                && !logged.any(|entry| entry.tp == tp)
-            {
-                self.undo_log.push_back(Boundary { end: bytes, tp, next: previous });
-            }
-        }
-        while let Some(entry) =
-            self.undo_log.pop_front_if(|entry| entry.end <= self.before_last_read_len)
-        {
-            keep_lowest(&mut self.first_offsets, entry.tp, entry.next);
-        }
-    }
-
-    /// Moves the offsets back to before the reader's last read, and returns those that it affects.
-    pub fn undo_last_read(&mut self) -> BTreeMap<TopicPartition, Offset> {
-        self.undo(BTreeMap::new())
-    }
-
-    /// Moves the offsets back to before all that was read, and returns those that it affects. They
-    /// include partitions that are no longer assigned.
-    pub fn undo_all(&mut self) -> BTreeMap<TopicPartition, Offset> {
-        let first_offsets = std::mem::take(&mut self.first_offsets);
-        self.undo(first_offsets)
-    }
-
-    fn undo(&mut self, mut offsets: BTreeMap<usize, Offset>) -> BTreeMap<TopicPartition, Offset> {
-        self.boundaries.clear();
-        for entry in self.undo_log.drain(..) {
-            keep_lowest(&mut offsets, entry.tp, entry.next);
-        }
-        for (index, offset) in &offsets {
-            keep_lowest(&mut self.read_offsets, *index, *offset);
-        }
-        self.by_partition(&offsets)
-    }
-
-    fn by_partition(&self, offsets: &BTreeMap<usize, Offset>) -> BTreeMap<TopicPartition, Offset> {
-        self.partitions
-            .iter()
-            .filter_map(|(tp, index)| Some((tp.clone(), *offsets.get(index)?)))
-            .collect_map()
-    }
-
-    /// Returns the offsets that can be committed now.
-    pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
-        self.update_read();
-        self.by_partition(&self.read_offsets)
-    }
-
-    /// Handles a log truncation at `end`. Records in flight past it must not count for the new
-    /// records that reuse their offsets.
-    pub fn rewind(&mut self, tp: &TopicPartition, end: Offset) {
-        let index = self.index(tp);
-        let boundaries = self
-            .boundaries
-            .iter_mut()
-            .chain(&mut self.undo_log)
-            .filter(|boundary| boundary.tp == index)
-            .map(|boundary| &mut boundary.next);
-        let offsets = [self.read_offsets.get_mut(&index), self.first_offsets.get_mut(&index)];
-        for next in boundaries.chain(offsets.into_iter().flatten()) {
-            *next = end.min(*next);
-        }
-    }
-
-    /// Forgets the position in a partition that is no longer assigned. What was read from it can
-    /// still be undone.
-    pub fn forget(&mut self, tp: &TopicPartition) {
-        if let Some(index) = self.partitions.get(tp).copied() {
-            self.read_offsets.remove(&index);
-            self.boundaries.retain(|boundary| boundary.tp != index);
-        }
     }
 
     fn unread(&self) -> Option<u64> {
@@ -585,7 +433,6 @@ impl TrackedStdout {
         if self.read_len == self.written {
             self.drained_len = self.written;
         }
-        self.advance(self.read_len);
         unread == Some(0) || self.read_len == self.written
     }
 
@@ -617,224 +464,109 @@ impl TrackedStdout {
     }
 }
 
-/// Lowers the offset of `key` to `offset`, or adds it.
-pub fn keep_lowest<K: Ord>(offsets: &mut BTreeMap<K, Offset>, key: K, offset: Offset) {
-    let lowest = offsets.entry(key).or_insert(offset);
-    *lowest = offset.min(*lowest);
-}
-
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
-    use std::io::Read;
+    use std::io::{PipeReader, Read as _};
     use std::os::fd::OwnedFd;
 
-    use super::super::sample::{offset, tp};
     use super::*;
 
     const LONG: Duration = Duration::from_secs(50);
 
-    fn pipe() -> (File, TrackedStdout) {
-        let (reader, writer) = rustix::pipe::pipe().unwrap();
-        (
-            File::from(reader),
-            TrackedStdout::new(File::from(writer), FileKind::Pipe, true, FileKind::unread),
-        )
+    fn tracked(writer: impl Into<OwnedFd>, kind: FileKind) -> TrackedStdout {
+        TrackedStdout::new(File::from(writer.into()), kind, true, FileKind::unread)
+    }
+
+    fn pipe() -> (PipeReader, TrackedStdout) {
+        let (reader, writer) = io::pipe().unwrap();
+        (reader, tracked(writer, FileKind::Pipe))
     }
 
     impl TrackedStdout {
-        fn try_flush(&mut self) -> io::Result<FlushProgress> {
-            self.flush(FlushUntil::Written, Duration::ZERO)
+        fn try_write(&mut self, record: &[u8]) -> Result<FlushProgress, io::ErrorKind> {
+            self.buffer().extend_from_slice(record);
+            self.end_record();
+            self.flush(FlushUntil::Written, Duration::ZERO).map_err(|error| error.kind())
         }
     }
 
     #[test]
-    fn buffered_and_unread_records_are_not_committable() {
+    fn written_bytes_count_only_once_they_are_read() {
         let (mut reader, mut stdout) = pipe();
-        let one = stdout.index(&tp(1));
-        stdout.buffer().extend_from_slice(b"a\n");
-        stdout.end_record(one, offset(5));
-        assert!(stdout.positions().is_empty());
-        assert_eq!(
-            [stdout.try_flush().unwrap(), stdout.try_flush().unwrap()],
-            [FlushProgress::Partial, FlushProgress::Stalled]
-        );
-        assert!(stdout.positions().is_empty());
+        assert_eq!(stdout.try_write(b"a\n"), Ok(FlushProgress::Partial));
+        assert_eq!(stdout.try_write(b""), Ok(FlushProgress::Stalled));
+        assert_eq!(stdout.read().all, 0);
         reader.read_exact(&mut [0; 2]).unwrap();
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(1), offset(5))]));
-        stdout.forget(&tp(1));
-        assert!(stdout.positions().is_empty());
-    }
-
-    #[test]
-    fn start_offset_is_committable_until_a_record_is_read() {
-        let (mut reader, mut stdout) = pipe();
-        stdout.set_start(&tp(0), offset(3));
-        stdout.set_start(&tp(1), offset(7));
-        stdout.buffer().extend_from_slice(b"a\n");
-        let one = stdout.index(&tp(1));
-        stdout.end_record(one, offset(8));
-        stdout.try_flush().unwrap();
+        assert_eq!(stdout.read().all, 2);
+        stdout.try_write(b"b\n").unwrap();
         reader.read_exact(&mut [0; 2]).unwrap();
-        stdout.set_start(&tp(1), offset(9));
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(3)), (tp(1), offset(8))]));
-        (0..2).for_each(|partition| stdout.rewind(&tp(partition), offset(2)));
-        assert_eq!(
-            stdout.positions(),
-            BTreeMap::from([(tp(0), offset(2)), (tp(1), offset(2))]),
-            "no position is past the truncation point"
-        );
+        assert!(matches!(stdout.read(), ReadLen { all: 4, before_last_read: 2 }));
     }
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn records_left_in_a_closed_pipe_are_not_committable() {
+    fn bytes_left_in_a_closed_pipe_are_not_read() {
         let (mut reader, mut stdout) = pipe();
-        let zero = stdout.index(&tp(0));
-        let one = stdout.index(&tp(1));
-        for (tp, next) in [(zero, 1), (one, 1), (zero, 2), (one, 2)] {
-            stdout.buffer().extend_from_slice(b"ab\n");
-            stdout.end_record(tp, offset(next));
-        }
-        stdout.try_flush().unwrap();
-        let mut bytes = [0; 7];
-        reader.read_exact(&mut bytes).unwrap();
+        stdout.try_write(&[0; 12]).unwrap();
+        reader.read_exact(&mut [0; 7]).unwrap();
         drop(reader);
-        // The reader got two complete records and one byte of the third.
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1)), (tp(1), offset(1))]));
-        stdout.buffer().extend_from_slice(b"more\n");
-        stdout.end_record(zero, offset(3));
-        assert_eq!(stdout.try_flush().unwrap_err().kind(), io::ErrorKind::BrokenPipe);
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1)), (tp(1), offset(1))]));
+        assert_eq!(stdout.read().all, 7);
+        assert_eq!(stdout.try_write(b"more\n"), Err(io::ErrorKind::BrokenPipe));
+        assert_eq!(stdout.read().all, 7);
     }
 
     /// Node.js connects the stdout of its children to a socket.
     #[cfg(target_os = "linux")]
     #[test]
-    fn records_left_in_a_closed_socket_are_not_committable() {
+    fn bytes_left_in_a_closed_socket_are_not_read() {
         let (mut reader, writer) = std::os::unix::net::UnixStream::pair().unwrap();
-        let mut stdout = TrackedStdout::new(
-            File::from(OwnedFd::from(writer)),
-            FileKind::Socket,
-            true,
-            FileKind::unread,
-        );
-        let zero = stdout.index(&tp(0));
-        let mut write = |next: i64| {
-            stdout.buffer().extend_from_slice(b"ab\n");
-            stdout.end_record(zero, offset(next));
-            stdout.try_flush().unwrap();
-            stdout.positions()
-        };
-        let at = |next| BTreeMap::from([(tp(0), offset(next))]);
-        assert!(write(1).is_empty());
-        reader.read_exact(&mut [0; 3]).unwrap();
-        assert_eq!(write(2), at(1));
-        reader.read_exact(&mut [0; 2]).unwrap();
-        assert_eq!(write(3), at(1));
+        let mut stdout = tracked(writer, FileKind::Socket);
+        for (taken_len, read_len) in [(0, 0), (3, 3), (2, 3)] {
+            reader.read_exact(&mut vec![0; taken_len]).unwrap();
+            stdout.try_write(b"ab\n").unwrap();
+            assert_eq!(stdout.read().all, read_len);
+        }
         drop(reader);
         assert!(stdout.is_reader_closed());
-        assert_eq!(stdout.positions(), at(1));
-        stdout.buffer().extend_from_slice(b"more\n");
-        assert_eq!(stdout.try_flush().unwrap_err().kind(), io::ErrorKind::BrokenPipe);
-        assert_eq!(stdout.positions(), at(1));
+        assert_eq!(stdout.try_write(b"more\n"), Err(io::ErrorKind::BrokenPipe));
+        assert_eq!(stdout.read().all, 3);
     }
 
     /// macOS discards the contents of a pipe when its reader closes it.
     #[test]
-    fn pipe_that_is_emptied_by_closing_commits_only_what_was_seen_read() {
+    fn pipe_that_is_emptied_by_closing_counts_only_what_was_seen_read() {
         let (mut reader, mut stdout) = pipe();
         stdout.measure = |kind, file| kind.unread(file).filter(|_| !is_peer_closed(file));
-        let zero = stdout.index(&tp(0));
-        for next in 1..=3 {
-            stdout.buffer().extend_from_slice(b"a\n");
-            stdout.end_record(zero, offset(next));
-        }
-        stdout.try_flush().unwrap();
+        stdout.try_write(&[0; 6]).unwrap();
         reader.read_exact(&mut [0; 2]).unwrap();
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1))]));
+        assert_eq!(stdout.read().all, 2);
         drop(reader);
-        assert_eq!(
-            stdout.flush(FlushUntil::Read, LONG).unwrap_err().kind(),
-            io::ErrorKind::BrokenPipe
-        );
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1))]));
+        let error = stdout.flush(FlushUntil::Read, LONG).unwrap_err();
+        assert_eq!((error.kind(), stdout.read().all), (io::ErrorKind::BrokenPipe, 2));
     }
 
     #[test]
-    fn unmeasurable_pipe_commits_late_and_does_not_wait() {
+    fn unmeasurable_pipe_counts_late_and_does_not_wait() {
         let (mut reader, writer) = io::pipe().unwrap();
-        let mut stdout =
-            TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Pipe, true, |_, _| {
-                None
-            });
+        let file = File::from(OwnedFd::from(writer));
+        let mut stdout = TrackedStdout::new(file, FileKind::Pipe, true, |_, _| None);
         let reading = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()).unwrap());
-        let zero = stdout.index(&tp(0));
-        let mut write = |bytes_len, next| {
+        for (bytes_len, read_len) in [(10, 0), (PIPE_BYTES_MAX - 1, 9), (1, 10)] {
             stdout.buffer().resize(bytes_len, b'a');
-            stdout.end_record(zero, offset(next));
             assert_eq!(stdout.flush(FlushUntil::Read, LONG).unwrap(), FlushProgress::Complete);
-            stdout.positions()
-        };
-        assert!(write(10, 1).is_empty());
-        assert!(write(PIPE_BYTES_MAX - 1, 2).is_empty());
-        assert_eq!(write(1, 3), BTreeMap::from([(tp(0), offset(1))]));
+            assert_eq!(stdout.read().all, read_len);
+        }
         assert!(!stdout.is_measurable() && stdout.has_unread());
         drop(stdout);
         reading.join().unwrap();
     }
 
     #[test]
-    fn skipped_records_use_no_memory() {
-        let (mut reader, mut stdout) = pipe();
-        let zero = stdout.index(&tp(0));
-        let one = stdout.index(&tp(1));
-        stdout.buffer().extend_from_slice(b"a\n");
-        stdout.end_record(zero, offset(1));
-        for next in 2..=1_000_000 {
-            stdout.skip_to(zero, offset(next));
-            stdout.skip_to(one, offset(next));
-        }
-        assert_eq!(stdout.boundaries.len(), 2);
-        stdout.try_flush().unwrap();
-        reader.read_exact(&mut [0; 2]).unwrap();
-        assert_eq!(
-            stdout.positions(),
-            BTreeMap::from([(tp(0), offset(1_000_000)), (tp(1), offset(1_000_000))])
-        );
-    }
-
-    #[test]
-    fn reads_are_undone_across_a_rebalance() {
-        let (mut reader, mut stdout) = pipe();
-        let mut pass = |stdout: &mut TrackedStdout, partition, nexts: &[i64]| {
-            stdout.set_start(&tp(partition), offset(nexts[0] - 1));
-            let index = stdout.index(&tp(partition));
-            for next in nexts {
-                stdout.buffer().push(b'a');
-                stdout.end_record(index, offset(*next));
-            }
-            stdout.try_flush().unwrap();
-            reader.read_exact(&mut vec![0; nexts.len()]).unwrap();
-            stdout.positions()
-        };
-        pass(&mut stdout, 0, &[11, 12]);
-        pass(&mut stdout, 1, &[6]);
-        (0..2).for_each(|partition| stdout.forget(&tp(partition)));
-        pass(&mut stdout, 0, &[13]);
-        assert_eq!(pass(&mut stdout, 0, &[14, 15]), BTreeMap::from([(tp(0), offset(15))]));
-        assert_eq!(stdout.undo_last_read(), BTreeMap::from([(tp(0), offset(13))]));
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(13))]));
-        stdout.rewind(&tp(1), offset(2));
-        assert_eq!(stdout.undo_all(), BTreeMap::from([(tp(0), offset(10)), (tp(1), offset(2))]));
-        assert_eq!(stdout.positions()[&tp(0)], offset(10));
-    }
-
-    #[test]
     fn flush_ignores_data_from_other_writers() {
         let (_reader, mut stdout) = pipe();
         rustix::io::write(&stdout.file, b"another's").unwrap();
-        assert_eq!(stdout.try_flush().unwrap(), FlushProgress::Complete);
+        assert_eq!(stdout.try_write(b""), Ok(FlushProgress::Complete));
         assert!(!stdout.has_unread());
     }
 
@@ -861,22 +593,13 @@ mod tests {
     #[test]
     fn first_records_are_written_one_at_a_time() {
         let (mut reader, mut stdout) = pipe();
-        let head = std::thread::spawn(move || {
-            let mut two = [0; 4];
-            reader.read_exact(&mut two).unwrap();
-        });
-        let zero = stdout.index(&tp(0));
-        let mut broken = None;
-        for next in 1..=9 {
+        let head = std::thread::spawn(move || reader.read_exact(&mut [0; 4]).unwrap());
+        let broken = (0..9).find_map(|_| {
             stdout.buffer().extend_from_slice(b"x\n");
-            assert!(stdout.end_record(zero, offset(next)));
-            if let Err(error) = stdout.flush(FlushUntil::Written, LONG) {
-                broken = Some(error.kind());
-                break;
-            }
-        }
+            assert!(stdout.end_record());
+            stdout.flush(FlushUntil::Written, LONG).err()
+        });
         head.join().unwrap();
-        assert_eq!(broken, Some(io::ErrorKind::BrokenPipe));
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(2))]));
+        assert_eq!((broken.unwrap().kind(), stdout.read().all), (io::ErrorKind::BrokenPipe, 4));
     }
 }

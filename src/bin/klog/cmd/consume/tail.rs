@@ -95,7 +95,7 @@ impl TailSearch {
                 missing_count += 1;
                 continue;
             }
-            let index = sink.stdout.index(&tp);
+            let index = sink.index(&tp);
             let stop = sink.print_owned(&source.consumer, &tp, index, &record)?;
             if stop.is_some() {
                 return Ok(None);

@@ -202,8 +202,9 @@ impl Member<'_, '_> {
     /// Passes the progress on to the sink, which commits it.
     fn update_positions(&mut self) {
         for (tp, position) in self.processor.take_positions() {
-            let index = self.reading.sink.stdout.index(&tp);
-            self.reading.sink.stdout.skip_to(index, position);
+            let index = self.reading.sink.index(&tp);
+            self.reading.sink.skip_to(index, position);
+            self.reading.sink.stdout.note_write();
             self.reading.source.on_processed(&tp, position);
         }
         self.reading.membership().finished_count = Some(self.processor.finished_count);

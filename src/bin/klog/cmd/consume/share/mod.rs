@@ -24,6 +24,7 @@ use crate::session::{self, CommandProperties, Session};
 use config::GroupConfig;
 pub use options::ShareOptions;
 use queue::{Group, Queue};
+pub use reset::move_back;
 
 /// Consumes until `-e`, `-c`, `--timeout`, a signal or an error ends the run.
 pub fn run(

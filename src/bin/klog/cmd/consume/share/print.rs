@@ -15,10 +15,9 @@ use klog::types::{Offset, TopicPartition};
 use super::format::{Formatted, format_record};
 use super::queue::Queue;
 use crate::cmd::consume::printer::Printer;
-use crate::cmd::consume::processed::{Processed, RunEnd, wait_for_reader};
-use crate::cmd::consume::stdout::{
-    FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE, keep_lowest,
-};
+use crate::cmd::consume::processed::{Processed, RunEnd, report_before_closing, wait_for_reader};
+use crate::cmd::consume::read_offsets::keep_lowest;
+use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
 use crate::error::{Code, Failure};
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
@@ -41,17 +40,21 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>) -> anyhow::Result<
     queue.stop_fetching().await;
 
     let end = RunEnd::new(queue.has_goal(), result.is_ok() && queue.is_complete());
-    let processed_len =
-        match wait_for_reader(&mut writer.stdout, end, &queue.shutdown, &|| ()).await {
-            Processed::AllRead => writer.stdout.read_len(),
-            Processed::BeforeLastRead => writer.stdout.before_last_read_len(),
-            Processed::Nothing(reason) => {
-                queue.unprocessed = writer.first_accepted;
-                let hint = "to accept each record once it is processed, use --exec COMMAND";
-                return Err(Failure::failed(Code::ReaderFailed, reason).hint(hint).into());
-            }
-        };
+    let result = report_before_closing(result, queue.out);
+    let processed = wait_for_reader(&mut writer.stdout, end, &queue.shutdown, &|| ()).await;
+    let (processed_len, watcher) = match processed {
+        Processed::AllRead(watcher) => (writer.stdout.read().all, watcher),
+        Processed::BeforeLastRead => (writer.stdout.read().before_last_read, None),
+        Processed::Nothing(reason) => {
+            queue.unprocessed = writer.first_accepted;
+            let hint = "to accept each record once it is processed, use --exec COMMAND";
+            return Err(Failure::failed(Code::ReaderFailed, reason).hint(hint).into());
+        }
+    };
     let accepted = writer.accept(queue, processed_len);
+    if let Some(watcher) = watcher {
+        watcher.hand_over(&writer.first_accepted);
+    }
     result.and(accepted.map_err(Into::into))
 }
 
@@ -83,7 +86,7 @@ impl RecordWriter<'_> {
                     continue;
                 }
                 // A locked record would count as lag, and keep `-e` from ending in every member.
-                let read_len = self.stdout.read_len();
+                let read_len = self.stdout.read().all;
                 self.accept(queue, read_len)?;
                 queue.check_end().await?;
                 continue;
@@ -105,7 +108,6 @@ impl RecordWriter<'_> {
     fn write(&mut self, queue: &mut Queue<'_>, records: &ShareRecords) -> anyhow::Result<()> {
         let fetched = records.fetched();
         let tp = records.fetched().tp();
-        let index = self.stdout.index(tp);
         let mut failure = None;
         let flow = records.for_each(|record, delivery| {
             // Continue after a bad record, or each rerun would also use up a delivery attempt of
@@ -123,7 +125,7 @@ impl RecordWriter<'_> {
             }
             let end = self.stdout.total_len();
             self.unaccepted.push_back(Unaccepted { end, tp: tp.clone(), delivery });
-            let is_due = self.stdout.end_record(index, record.offset.next());
+            let is_due = self.stdout.end_record();
             let result = if is_due { self.flush(queue) } else { Ok(()) };
             if result.is_err() || queue.shutdown.is_cancelled() {
                 ControlFlow::Break(result)
@@ -158,11 +160,8 @@ impl RecordWriter<'_> {
     }
 
     fn accept_read(&mut self, queue: &mut Queue<'_>) -> io::Result<()> {
-        let len = if self.stdout.knows_reader() {
-            self.stdout.before_last_read_len()
-        } else {
-            self.stdout.read_len()
-        };
+        let read = self.stdout.read();
+        let len = if self.stdout.knows_reader() { read.before_last_read } else { read.all };
         self.accept(queue, len)
     }
 
