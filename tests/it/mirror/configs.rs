@@ -4,6 +4,9 @@
 use klog::internal::protocol::api::k19_create_topics::{
     CreateTopicsRequest, CreateTopicsResponse, ResponseTopic,
 };
+use klog::internal::protocol::api::k32_describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult,
+};
 use klog::internal::protocol::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, ResponseResource,
 };
@@ -15,7 +18,7 @@ use crate::support::proxy::ProxiedNode;
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// The commands that create `TOPIC` in another cluster.
-const ROUTES: [&str; 1] = ["topic copy TOPIC TOPIC --to TO"];
+const ROUTES: [&str; 2] = ["topic copy TOPIC TOPIC --to TO", "mirror FROM TO -t TOPIC"];
 
 /// Starts a broker that fails each request that sets one of `forbidden`, without saying which.
 fn forbidding(forbidden: &'static [&'static str], error: ErrorCode) -> ProxiedNode {
@@ -72,6 +75,54 @@ fn rejected_configs_are_dropped_unless_they_keep_records() {
                 run(topic, " --allow-loss").assert_success();
             }
         }
+    }
+}
+
+#[test]
+fn mirror_updates_the_configs_that_the_target_accepts() {
+    let from = Node::start();
+    let to = forbidding(&["flush.ms", "retention.ms"], ErrorCode::PolicyViolation);
+    let mirror = || run_words(&from, &on_route(ROUTES[1], "t", &from, &to.address), "");
+    ok_words(&from, "topic create t", "");
+    mirror().assert_success();
+    ok_words(&from, "topic config set t flush.ms=5 segment.ms=9000000 -y", "");
+    let stderr = mirror().assert_success().stderr;
+    assert!(stderr.contains("copying without flush.ms=5"), "{stderr}");
+    assert_eq!(topic_config(&to.node, "t", "segment.ms"), "9000000");
+    ok_words(&from, "topic config set t retention.ms=-1 -y", "");
+    mirror().assert_failure(1, &["the target rejects retention.ms=-1"]);
+}
+
+/// klog has no tiered storage, so the source only says that it has.
+#[test]
+fn tiered_topic_is_copied_to_a_cluster_without_tiered_storage() {
+    let from = ProxiedNode::start();
+    ok_words(&from.node, "produce t", "1\n");
+    from.mock_with(|request: DescribeConfigsRequest| {
+        let config = |(name, value): (&str, &str)| ResponseConfig {
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+            config_source: 1,
+            ..<_>::default()
+        };
+        let configs =
+            [("remote.storage.enable", "true"), ("retention.ms", "-1")].map(config).into();
+        let resource = request.resources.first()?;
+        let result = ResponseResult {
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.clone(),
+            configs,
+            ..<_>::default()
+        };
+        Some(DescribeConfigsResponse { results: vec![result], ..<_>::default() })
+    });
+    for route in ROUTES {
+        let to = Node::start();
+        let copy = run_words(&from.node, &on_route(route, "t", &from.node, to.address()), "");
+        let stderr = copy.assert_success().stderr;
+        assert!(stderr.contains("copying without remote.storage.enable=true"), "{stderr}");
+        assert_eq!(topic_config(&to, "t", "retention.ms"), "-1");
+        check(&to, &["consume", "t", "-e"], "1\n");
     }
 }
 
