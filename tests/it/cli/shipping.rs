@@ -14,7 +14,7 @@ use crate::support::proxy::ProxiedNode;
 use crate::support::raw::RawConnection;
 use crate::support::shipper::Shipper;
 use crate::support::system::KillOnDrop;
-use crate::support::{Node, TEST_TIMEOUT, until};
+use crate::support::{Node, TEST_TIMEOUT, http, until};
 
 fn shipper(node: &Node, flags: &str) -> Shipper {
     Shipper::new(node.address(), "t", flags)
@@ -515,4 +515,33 @@ fn positions_are_stored_in_the_named_progress_topic() {
     }
     assert!(ok_words(&node, "consume team.progress -e", "").contains("app.log"));
     assert!(!ok_words(&node, "topic list --internal", "").contains("__klog-progress"));
+}
+
+#[test]
+fn shipper_serves_its_counts_and_its_lag() {
+    let node = Node::start();
+    let flags = "--follow app.log --input json --failed bad --rate 20 --http 127.0.0.1:0";
+    let mut shipper = shipper(&node, flags);
+    shipper.append("app.log", "{}\nx\n{}\n");
+    shipper.start();
+    shipper.wait_for_stderr("/metrics");
+    let stderr = shipper.stderr();
+    let address = stderr.split_once("http://").unwrap().1.split_once('/').unwrap().0;
+    let wait_for = |name: &str, is_expected: &dyn Fn(f64) -> bool| {
+        until(name, TEST_TIMEOUT, || {
+            let (_, page) = http::get(address, "/metrics");
+            let value = page.lines().find_map(|line| line.strip_prefix(name))?;
+            is_expected(value.trim().parse().unwrap()).then_some(())
+        });
+    };
+    wait_for("klog_job_records_out_total", &|count| count == 2.0);
+    wait_for("klog_job_records_in_total", &|count| count == 3.0);
+    wait_for("klog_job_bad_records_total", &|count| count == 1.0);
+    wait_for("klog_job_lag_records", &|count| count == 0.0);
+    assert_eq!(http::get(address, "/health").0, 200);
+
+    shipper.append("app.log", "{}\n".repeat(100_000));
+    wait_for("klog_job_lag_records", &|count| count > 50_000.0);
+    assert_eq!(shipper.terminate(), Some(0));
+    shipper.wait_for_stderr("stopped producing to t");
 }

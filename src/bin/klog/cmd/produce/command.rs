@@ -13,6 +13,7 @@ use klog::types::WallMs;
 use super::follow_args::FollowArgs;
 use super::traffic_args::{TrafficArgs, parse_factor};
 use crate::args::{self, InvalidValue};
+use crate::cmd::service::ServiceArgs;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::error::Failure;
 
@@ -244,6 +245,8 @@ pub struct ProduceArgs {
     /// Also copy the values to stdout
     #[arg(short = 'T', long, hide_short_help = true)]
     pub tee: bool,
+    #[command(flatten)]
+    pub service: ServiceArgs,
 }
 
 /// A delimiter with its escape sequences resolved. The alias keeps clap from treating it as a list

@@ -7,13 +7,13 @@ use klog::client::Header;
 use klog::internal::os::sys::raise_descriptor_limit;
 use klog::internal::tools::follow::Follower;
 use klog::internal::tools::write::job::replicas_of;
-use klog::internal::tools::{CancellationToken, Reporter as _, ToolError};
+use klog::internal::tools::{CancellationToken, ToolError};
 
 use super::multiline::{TextFeeder, millis_until};
 use super::options::Options;
 use super::sink::Sink;
 use super::tracker::DeliveryTracker;
-use crate::output::stream_metadata;
+use crate::output::{STATUS, stream_metadata};
 use crate::session::Session;
 
 const FILE_HEADER: &[u8] = b"file";
@@ -171,16 +171,15 @@ impl Shipper<'_> {
 
     /// Estimates the unread lines from their size, and from that of the lines so far.
     fn report_lag(&mut self) {
-        let Some(status) = self.session.out.status() else { return };
         let unread_bytes = self.follower.unread_bytes();
         let line_bytes = self.feeder.bytes.checked_div(self.feeder.records).unwrap_or(0);
-        status.lag_records.set(unread_bytes.div_ceil(line_bytes.max(1)));
+        STATUS.lag_records.set(unread_bytes.div_ceil(line_bytes.max(1)));
         if unread_bytes == 0 {
             self.behind_since = None;
         } else if self.behind_since.is_none() {
             self.behind_since = Some(Instant::now());
         }
         let behind = self.behind_since.map_or(Duration::ZERO, |since| since.elapsed());
-        status.lag_ms.set(u64::try_from(behind.as_millis()).unwrap_or(u64::MAX));
+        STATUS.lag_ms.set(u64::try_from(behind.as_millis()).unwrap_or(u64::MAX));
     }
 }

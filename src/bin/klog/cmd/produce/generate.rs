@@ -142,6 +142,7 @@ impl<'a> GeneratedInput<'a> {
             let is_due = stats.records < CHECK_EVERY || stats.records.is_multiple_of(CHECK_EVERY);
             if is_due || sink.is_paced() {
                 progress.set(stats.records);
+                stats.publish();
                 if tracker.failed() > 0 {
                     stats.is_cut_short = true;
                     break;
@@ -182,6 +183,7 @@ impl<'a> GeneratedInput<'a> {
             sink.push(&record, &[], &json, stats.records)?;
         }
         progress.clear();
+        stats.publish();
         Ok(())
     }
 }

@@ -19,7 +19,7 @@ use super::source::{FillResult, Source, TERMINAL_LINE_BYTES_MAX};
 use super::tracker::DeliveryTracker;
 use crate::error::{self, Code, Failure};
 use crate::output::report::format_size;
-use crate::output::{self, Output, Progress, Unit};
+use crate::output::{self, Output, Progress, STATUS, Unit};
 use crate::process::parallel::{in_order, threads_count};
 
 const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store \
@@ -57,6 +57,12 @@ impl InputStats {
                 out.info(text);
             }
         }
+    }
+
+    /// Updates the metrics.
+    pub fn publish(&self) {
+        STATUS.records_in.set(self.records);
+        STATUS.bytes_in.set(self.bytes);
     }
 
     pub fn progress(&self, is_ok: bool) -> InputProgress {
@@ -379,6 +385,7 @@ impl Feeder<'_, '_> {
         let parsed_len = std::mem::take(&mut self.parsed_len);
         self.read += parsed_len as u64;
         self.stats.bytes += parsed_len as u64;
+        self.stats.publish();
         source.consume(parsed_len);
         self.progress.set(source.position(self.read));
         self.stats.warn_once(self.parser.warnings(), out);
@@ -532,6 +539,7 @@ impl Feeder<'_, '_> {
                 return Ok(stop);
             }
             if sink.is_paced() {
+                stats.publish();
                 sink.delivery.check()?;
             }
             // This record was the whole input. Another step would yield an empty record.

@@ -81,23 +81,32 @@ struct Summary {
 }
 
 fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
+    let service = args.service.clone();
+    let options = Options::new(args, ctx.out.json)?;
+    let activity = match &options.topic {
+        Some(topic) => format!("producing to {topic}"),
+        None => "producing".to_owned(),
+    };
+    service.run(options.follows(), &activity, ctx.out, || produce(&options, ctx))
+}
+
+fn produce(options: &Options, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let options = Options::new(args, out.json)?;
-    let config = client_config(&options, ctx)?;
-    generate::check_schema_files(&options)?;
+    let config = client_config(options, ctx)?;
+    generate::check_schema_files(options)?;
     for warning in options.warnings() {
         out.info(warning);
     }
 
     let acks = config.client.producer.acks;
     let session = Session::open_parallel(config)?;
-    let mut encoder = RecordEncoder::new(&options, ctx)?;
-    let generated = GeneratedInput::new(&options, &mut encoder)?;
+    let mut encoder = RecordEncoder::new(options, ctx)?;
+    let generated = GeneratedInput::new(options, &mut encoder)?;
     let writes_stdout = options.tee.is_some() || options.report.is_some();
     let stdout = if writes_stdout { Some(BackgroundStdout::start(out)?) } else { None };
-    let tracker = DeliveryTracker::new(&options, stdout.clone(), out)?;
-    let rules = target_rules(&options, &session, ctx);
-    let delivery = Delivery::new(&session, &options, rules, tracker.clone())?;
+    let tracker = DeliveryTracker::new(options, stdout.clone(), out)?;
+    let rules = target_rules(options, &session, ctx);
+    let delivery = Delivery::new(&session, options, rules, tracker.clone())?;
     let mut sink = Sink::new(delivery, encoder, stdout.clone())?;
 
     // No input was read before this point, so a signal could terminate the process at once.
@@ -107,7 +116,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut stats = InputStats::default();
     let result = if options.follows() {
-        follow::ship(&session, &options, &mut sink, &tracker, &shutdown, &mut stats.bytes)
+        follow::ship(&session, options, &mut sink, &tracker, &shutdown, &mut stats.bytes)
     } else {
         spawn_monitors(&sink.delivery);
         if let Some(notice) = options.traffic.notice() {
@@ -115,7 +124,7 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         match generated {
             Some(generated) => generated.run(&mut sink, &tracker, &shutdown, &mut stats, out),
-            None => read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out),
+            None => read_inputs(options, &mut sink, &tracker, &shutdown, &mut stats, out),
         }
     };
     let is_interrupted = (stats.is_interrupted || shutdown.is_cancelled())

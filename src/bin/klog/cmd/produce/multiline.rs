@@ -13,7 +13,7 @@ use super::origins::LineRun;
 use super::sink::Sink;
 use super::source::{FillResult, Source};
 use super::tracker::DeliveryTracker;
-use crate::output::Output;
+use crate::output::{Output, STATUS};
 
 /// Parses the records that a [`LineSplitter`] finds, and numbers them.
 pub struct TextFeeder<'a> {
@@ -86,6 +86,8 @@ impl<'a> TextFeeder<'a> {
             fed_len += len;
         }
         self.bytes += fed_len as u64;
+        STATUS.records_in.set(self.records);
+        STATUS.bytes_in.add(fed_len as u64);
         for warning in self.parser.warnings() {
             self.out.info_once(warning.clone());
         }

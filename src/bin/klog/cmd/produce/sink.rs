@@ -8,7 +8,7 @@ use klog::internal::records::input::{Framing, ParseStep, RecordParser, TableSche
 use klog::internal::records::record::InputRecord;
 use klog::internal::schema::Schema;
 use klog::internal::tools::write::target::{EncodeBuffers, Origin};
-use klog::internal::tools::{CancellationToken, Ready, Reporter as _, ToolError, ToolErrorKind};
+use klog::internal::tools::{CancellationToken, Ready, ToolError, ToolErrorKind};
 use klog::types::{PartitionIndex, WallMs};
 
 use super::delivery::Delivery;
@@ -41,8 +41,6 @@ pub struct Sink<'a> {
     rate_limiter: Option<RateLimiter>,
     /// The number of records since the last commit of `--txn-every`.
     uncommitted_records: u64,
-    /// The records and bytes that were pushed since the status was updated.
-    unreported: (u64, u64),
 }
 
 /// Implements `--rate`.
@@ -94,7 +92,6 @@ impl<'a> Sink<'a> {
                 due: Instant::now(),
             }),
             uncommitted_records: 0,
-            unreported: (0, 0),
         })
     }
 
@@ -141,8 +138,6 @@ impl<'a> Sink<'a> {
         number: u64,
     ) -> anyhow::Result<()> {
         self.delivery.job.begin()?;
-        self.unreported.0 += 1;
-        self.unreported.1 += input.len() as u64;
         let origin = origin_of(parsed, input, number);
         match self.mapper.as_mut().map(|mapper| mapper.apply(parsed)) {
             None => self.send(parsed, extra, origin)?,
@@ -244,17 +239,12 @@ impl<'a> Sink<'a> {
         self.delivery.session.client.config().producer.request_bytes_max
     }
 
-    /// Flushes the output of `-T` and `--failed`, and updates the status.
+    /// Flushes the output of `-T` and `--failed`.
     fn flush_outputs(&mut self) {
         self.delivery.tracker.flush();
         if let Some(stdout) = &self.stdout {
             stdout.write(&self.tee_buffer);
             self.tee_buffer.clear();
-        }
-        if let Some(status) = self.delivery.session.out.status() {
-            let (records, bytes) = std::mem::take(&mut self.unreported);
-            status.records_in.add(records);
-            status.bytes_in.add(bytes);
         }
     }
 

@@ -11,7 +11,6 @@ use klog::internal::records::jsonl;
 use klog::internal::records::output::OutputFormat;
 use klog::internal::records::record::{BatchMetadata, InputRecord, LogOffsets, RecordView};
 use klog::internal::records::time::now_ms;
-use klog::internal::tools::Reporter as _;
 use klog::types::{PartitionIndex, TopicPartition, WallMs};
 use serde_json::Value;
 
@@ -21,7 +20,7 @@ use super::origins::{LineRun, Origins};
 use super::recovery::{Recovery, RejectedRecords};
 use super::stdout::BackgroundStdout;
 use crate::error::{self, Code, Failure};
-use crate::output::Output;
+use crate::output::{Output, STATUS};
 
 /// The number of errors that are printed individually.
 const SHOWN_ERRORS_MAX: u64 = 20;
@@ -290,7 +289,7 @@ impl DeliveryTracker {
         state.transaction = Some(PendingTransaction::default());
         state.committed = (state.stored, state.failed);
         state.transactions += 1;
-        count_bad_records(self.out, pending.skipped_count);
+        STATUS.bad_records.add(pending.skipped_count);
         if state.follows {
             state.origins = Origins::default();
         }
@@ -477,7 +476,7 @@ impl State {
             return;
         }
         self.errors_count += 1;
-        count_bad_records(out, count);
+        STATUS.bad_records.add(count);
         if out.json {
             if self.errors_count <= SHOWN_ERRORS_MAX {
                 self.errors.push(out.error_json(&failure));
@@ -498,12 +497,6 @@ impl State {
             }
             _ => {}
         }
-    }
-}
-
-fn count_bad_records(out: Output, count: u64) {
-    if let Some(status) = out.status() {
-        status.bad_records.add(count);
     }
 }
 
