@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::Node;
 use crate::support::cli::{lines, ok_words, run_words};
 use crate::support::console::Console;
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 fn create(node: &Node, topics: &str, partitions: u32) {
     ok_words(node, &format!("topic create {topics} -p {partitions} -c cleanup.policy=compact"), "");
@@ -139,5 +139,41 @@ fn console_sends_a_tombstone_to_the_partition_of_its_key() {
         let (status, body) = console.send("POST", "/produce", &form);
         assert_eq!(status, 200, "{body}");
     }
+    assert_eq!(placed(&node, "t"), before);
+}
+
+#[test]
+fn repartitioned_copy_keeps_the_partitioner_of_its_source() {
+    let node = Node::start();
+    create(&node, "source", 3);
+    create(&node, "expected", 6);
+    for topic in ["source", "expected"] {
+        let produce = format!("produce {topic} -K: --partitioner consistent_random");
+        ok_words(&node, &produce, &keyed(12, "v"));
+    }
+    ok_words(&node, "topic copy source wide -p 6", "");
+    assert_eq!(placed(&node, "wide"), placed(&node, "expected"));
+
+    // The keys that a target has count more than those of the source.
+    create(&node, "java", 6);
+    ok_words(&node, "produce java -K:", &keyed(12, "v"));
+    let before = placed(&node, "java");
+    ok_words(&node, "topic copy source java --append", "");
+    assert_eq!(placed(&node, "java"), before);
+    run_words(&node, "topic copy wide java --append", "").assert_failure(1, &["--allow-loss"]);
+    assert_eq!(placed(&node, "java"), before);
+}
+
+#[test]
+fn redrive_to_another_topic_follows_its_keys() {
+    let node = Node::start();
+    create(&node, "t", 3);
+    ok_words(&node, "produce t -K: --partitioner consistent_random", &keyed(12, "v"));
+    let before = placed(&node, "t");
+    ok_words(&node, "produce letters -K:", &keyed(12, "w"));
+    ok_words(&node, "topic redrive letters --to t --overwrite -y", "");
+    until("the dead letters are committed", TEST_TIMEOUT, || {
+        (ok_words(&node, "consume t -e --grep v:w", "") == "w\n".repeat(12)).then_some(())
+    });
     assert_eq!(placed(&node, "t"), before);
 }

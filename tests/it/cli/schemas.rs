@@ -171,6 +171,12 @@ fn plain_input_is_encoded_with_the_subject_of_its_topic() {
     assert_eq!(last(), ":7b7d");
     produce("other", "{\"debit\":1}\n").assert_success();
     assert_eq!(ok_words(&node, "consume other -e", ""), "{\"debit\":1}\n");
+    for (flag, stored) in
+        [("", ":000000000102"), (" --value-schema raw", ":7b226465626974223a317d")]
+    {
+        ok_words(&node, &format!("topic copy other t --append --registry {url}{flag}"), "");
+        assert_eq!(last(), stored, "{flag}");
+    }
 }
 
 #[test]

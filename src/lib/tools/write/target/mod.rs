@@ -272,8 +272,7 @@ impl<'a> Target<'a> {
             }
             Some(kept) if self.placement.checks_partitions() => {
                 let count = self.partitions_count();
-                let topic = &mut self.topic;
-                self.placement.check(topic, &self.rules, (key, kept), origin.number, count)?;
+                self.placement.check(&mut self.topic, (key, kept), origin.number, count)?;
             }
             None | Some(_) => {}
         }

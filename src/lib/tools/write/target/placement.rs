@@ -20,6 +20,8 @@ pub(super) struct KeyPlacement {
     stored: Option<KeySample>,
     strategy: Strategy,
     checks_partitions: bool,
+    /// Whether the records come from a topic, whose partition count is known.
+    is_copy: bool,
     /// The partitioners that fit every record of the dump so far.
     dump_partitioners: Vec<Partitioner>,
     /// The first records of the dump, and the first one that no partitioner fits.
@@ -50,6 +52,7 @@ impl KeyPlacement {
             stored: None,
             strategy: if is_forced { Strategy::Configured } else { Strategy::Undecided },
             checks_partitions: rules.checks_partitions && !rules.allows_loss,
+            is_copy: rules.source.is_some(),
             dump_partitioners: KEY_PARTITIONERS.to_vec(),
             dump_keys: Vec::new(),
         }
@@ -163,9 +166,15 @@ impl KeyPlacement {
         if !self.checks_partitions || count < 2 || kept.get().unsigned_abs() as usize >= count {
             return Ok(());
         }
+        let is_copy = self.is_copy;
         let stored = self.stored(topic)?;
         if !stored.is_empty() {
-            return check_against(stored, topic, (key, kept), number, count);
+            return match check_against(stored, topic, (key, kept), number, count) {
+                Err(error) if is_copy => {
+                    Err(error.hint("copy into an empty topic, or copy anyway with --allow-loss"))
+                }
+                checked => checked,
+            };
         }
 
         let had_partitioner = !self.dump_partitioners.is_empty();
@@ -182,15 +191,13 @@ impl KeyPlacement {
     pub fn check(
         &mut self,
         topic: &mut Topic<'_>,
-        rules: &TargetRules<'_>,
         (key, kept): (&[u8], PartitionIndex),
         number: u64,
         count: usize,
     ) -> Result<(), ToolError> {
         self.expect(topic, (key, kept), number, count)?;
         if self.dump_partitioners.is_empty() {
-            // A copy keeps partitions only if the counts are equal.
-            if rules.source.is_none() {
+            if !self.is_copy {
                 self.judge_dump(topic, count)?;
             }
             self.checks_partitions = false;
@@ -278,7 +285,7 @@ fn check_against(
         mismatch(topic, number, kept, right)
     );
     let by_key = recognised.map_or(String::new(), |partitioner| {
-        format!("partition by key with 'produce --partitioner {}', ", partitioner.name())
+        format!("partition by key with --partitioner {}, ", partitioner.name())
     });
     let hint = format!("{by_key}use an empty topic, or write it anyway with --allow-loss");
     Err(ToolError::new(ToolErrorKind::WrongPartition, message).hint(hint))
