@@ -542,6 +542,7 @@ fn shipper_serves_its_counts_and_its_lag() {
 
     shipper.append("app.log", "{}\n".repeat(100_000));
     wait_for("klog_job_lag_records", &|count| count > 50_000.0);
-    assert_eq!(shipper.terminate(), Some(0));
+    // The bad line makes the exit code 1.
+    assert_eq!(shipper.terminate(), Some(1));
     shipper.wait_for_stderr("stopped producing to t");
 }
