@@ -7,6 +7,7 @@ mod client;
 mod cluster;
 mod connecting;
 mod console;
+mod hazards;
 mod local;
 mod mirror;
 mod project;

@@ -231,6 +231,7 @@ const ASYNC: &[&str] = &[
     "net",
     "net::accept",
     "net::http_server",
+    "net::monitor",
     "client",
     "broker::peer",
     "broker",
@@ -238,6 +239,7 @@ const ASYNC: &[&str] = &[
     "tools",
     "tools::read",
     "tools::admin",
+    "tools::write",
     "tools::copy",
     "cluster",
     "console",
@@ -295,7 +297,9 @@ impl Source {
         let path = file.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
         let text = fs::read_to_string(file).unwrap();
         let module = match path.strip_prefix("src/lib/") {
-            Some(inside) if inside.contains('/') => row_of(&module_path(inside)),
+            Some(inside) if inside.contains('/') && !inside.starts_with("internal/") => {
+                row_of(&module_path(inside))
+            }
             _ => String::new(),
         };
         let tests_alone =
@@ -573,6 +577,35 @@ fn tidy_banned_constructs_are_absent() {
                 "{}: tests don't sleep: wait on a condition with a deadline",
                 source.path
             ));
+        }
+    }
+    assert_none(bad);
+}
+
+/// Keeps a new tool from missing the guards that `hazards.rs` tests.
+#[test]
+fn tidy_tools_have_one_way_in_and_out() {
+    // Benchmarks measure the client itself, and the registry is below the tools. The dead letters
+    // of `--exec` are sent from a task, after `Target` has checked their topic.
+    let clients = [
+        "src/lib/client/",
+        "src/lib/sim/",
+        "src/lib/registry/",
+        "src/bin/klog/cmd/bench/",
+        "src/bin/klog/cmd/consume/exec/dead_letter.rs",
+    ];
+    let owners = [
+        (" Event::Records(", "src/lib/tools/read/source/"),
+        ("(Event::Records(", "src/lib/tools/read/source/"),
+        ("producer.topic(", "src/lib/tools/write/"),
+        ("Producer::transactional(", "src/lib/tools/write/job/"),
+    ];
+    let mut bad = Vec::new();
+    for source in sources("src") {
+        for (pattern, owner) in owners {
+            if !clients.iter().chain([&owner]).any(|path| source.path.starts_with(path)) {
+                source.ban(pattern, &format!("belongs in {owner}"), &mut bad);
+            }
         }
     }
     assert_none(bad);

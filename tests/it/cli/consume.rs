@@ -15,7 +15,7 @@ use klog::internal::protocol::records::{
 };
 use nix::sys::signal::Signal;
 
-use crate::support::cli::{check, klog, lines, ok};
+use crate::support::cli::{check, klog, lines, ok, run_words};
 use crate::support::consume_process::ConsumeProcess;
 use crate::support::produce::Produce;
 use crate::support::produce_process::{open_transaction, wait_for_exit};
@@ -211,6 +211,8 @@ fn end_is_reached_when_all_records_were_deleted() {
     ok(&node, &["produce", "t"], b"a\nb\nc\n");
     ok(&node, &["consume", "t", "-g", "g", "-c", "1"], b"");
     ok(&node, &["topic", "trim", "t", "-o", "end", "-y"], b"");
+    run_words(&node, "consume t -g g -e", "").assert_failure(1, &["offset 1 was deleted"]);
+    // The group has moved past the gap.
     check(&node, &["consume", "t", "-g", "g", "-e"], "");
     check(&node, &["consume", "t", "-g", "new", "-e"], "");
     check(&node, &["consume", "t", "-e"], "");
@@ -689,11 +691,8 @@ fn out_of_range_committed_offset_follows_auto_offset_reset() {
         String::from_utf8_lossy(&rejected.stderr).contains("offset 0 is out of range")
             && rejected.status.code() == Some(1)
     );
-    check(
-        &node,
-        &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=by_duration:PT1H"],
-        "new\n",
-    );
+    let reset = run_words(&node, "consume t -g g -e -X auto.offset.reset=by_duration:PT1H", "");
+    assert_eq!(reset.assert_failure(1, &["skipping to offset 2"]).stdout, "new\n");
 }
 
 #[test]
@@ -749,7 +748,10 @@ fn bounded_read_waits_for_the_transactions_that_were_open_at_its_start() {
         }
         let mut notice = String::new();
         BufReader::new(consumer.child.stderr.as_mut().unwrap()).read_line(&mut notice).unwrap();
-        assert!(notice.contains("because of an open transaction; waiting up to 30 s"), "{notice}");
+        assert!(
+            notice.contains("1 of 4 because of an open transaction; waiting up to"),
+            "{notice}"
+        );
     }
 
     let output = klog(&node, &["consume", "t", "-e", "--timeout", "2s"], b"");

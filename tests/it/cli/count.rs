@@ -180,3 +180,15 @@ fn only_committed_records_count() {
     run_words(&node, "produce t --txn x", "last\n").assert_success();
     assert_eq!(rows(&node, "--by .value"), ["first 1", "last 1"]);
 }
+
+#[test]
+fn periods_whose_records_were_trimmed_are_left_out() {
+    let day_ms = 86_400_000;
+    let node = node_with(
+        [1, 2, 4].map(|day| json!({ "partition": 0, "timestamp": day * day_ms, "value": "x" })),
+    );
+    let every = "--every 1d -o @1970-01-01T00:00Z:@1970-01-06T00:00Z";
+    assert_eq!(rows(&node, every).len(), 5);
+    run_words(&node, "topic trim t -p 0 -o 1 -y", "").assert_success();
+    assert_eq!(rows(&node, every).len(), 3);
+}

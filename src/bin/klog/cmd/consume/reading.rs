@@ -157,7 +157,9 @@ impl<'r, 'a> Reading<'r, 'a> {
         membership.offsets.advance(self.sink.stdout.read());
         for (tp, committable) in membership.offsets.positions() {
             let next = self.source.position(&tp).filter(|next| committable < *next);
-            if let Some(next) = next.filter(|_| !unfinished.contains(&tp)) {
+            if let Some(next) = next
+                && !unfinished.contains(&tp)
+            {
                 let index = self.sink.index(&tp);
                 self.sink.skip_to(index, next);
             }
@@ -251,8 +253,9 @@ impl<'r, 'a> Reading<'r, 'a> {
     /// Fails if a run with an end has failed to join the group for `default.api.timeout.ms`.
     pub fn check_join(&self) -> anyhow::Result<()> {
         let consumer = &self.source.consumer;
-        match consumer.coordinator_error().filter(|_| self.source.has_end()) {
-            Some((age, error)) if age >= consumer.client().config().api_timeout => {
+        let timeout = consumer.client().config().api_timeout;
+        match consumer.coordinator_error() {
+            Some((age, error)) if self.source.has_end() && age >= timeout => {
                 Err(cannot_join(error))
             }
             Some(_) | None => Ok(()),

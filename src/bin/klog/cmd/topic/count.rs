@@ -189,7 +189,7 @@ fn run(args: CountArgs, ctx: &Context) -> anyhow::Result<()> {
         filter.has_relative_time && filter.range.to.is_none_or(|to| to == OffsetExpr::End);
     let end_ms = time(filter.range.to).or(ends_now.then_some(started_ms));
     // The periods before the oldest record may have had records.
-    let start_ms = time(filter.range.from).filter(|_| !is_trimmed);
+    let start_ms = if is_trimmed { None } else { time(filter.range.from) };
     if is_trimmed && time(filter.range.from).is_some() {
         out.info(
             "older records were deleted, so the periods before the oldest record are left out",

@@ -143,7 +143,9 @@ impl Source<'_> {
                 self.group.unfinished.insert(tp.clone());
             }
         }
-        if let Some(reporter) = self.reporter.for_task().filter(|_| !self.has_end()) {
+        if !self.has_end()
+            && let Some(reporter) = self.reporter.for_task()
+        {
             let topics = BTreeSet::from_iter(partitions.iter().map(|tp| tp.topic.clone()));
             let client = self.consumer.client().clone();
             tokio::spawn(warn_deleted(client, Vec::from_iter(topics), reporter).boxed());

@@ -283,7 +283,7 @@ impl<'a> Source<'a> {
         if self.open.contains(tp) {
             return Some(position);
         }
-        self.end(tp).filter(|_| self.finished.contains(tp)).map(|end| end.min(position))
+        self.end(self.finished.get(tp)?).map(|end| end.min(position))
     }
 
     fn set_plan(&mut self, plan: Plan) {
@@ -329,7 +329,8 @@ impl<'a> Source<'a> {
             self.pending.push_back(SourceEvent::Gap { tp: tp.clone(), error });
         }
         // Readers of ranges start again or fail, so they repeat nothing.
-        if let Some(Range { start, end: was }) = fetched.rewound().filter(|_| !self.plan.is_ranges)
+        if let Some(Range { start, end: was }) = fetched.rewound()
+            && !self.plan.is_ranges
         {
             self.reporter.warn(&format!(
                 "{tp}: the log ends or was truncated before offset {was}; resuming from {start}, \

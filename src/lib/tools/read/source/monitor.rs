@@ -67,7 +67,7 @@ impl<'a> Source<'a> {
     }
 
     fn status(&self) -> Option<&'a Status> {
-        self.reporter.status().filter(|_| self.monitor.is_published)
+        if self.monitor.is_published { self.reporter.status() } else { None }
     }
 
     fn publish_positions(&self) {
@@ -76,7 +76,7 @@ impl<'a> Source<'a> {
         positions.retain(|tp, _| self.open.contains(tp) || self.finished.contains(tp));
         for tp in self.open.iter().chain(&self.finished) {
             let is_queued = self.monitor.has_queue && positions.contains_key(tp);
-            if let Some(position) = self.position(tp).filter(|_| !is_queued) {
+            if !is_queued && let Some(position) = self.position(tp) {
                 positions.insert(tp.clone(), position);
             }
         }
@@ -101,8 +101,8 @@ impl<'a> Source<'a> {
 
         // The response to a consumer that is catching up may be large, and slow for that reason.
         let is_behind = |tp| consumer.position(tp) < consumer.cached_end_offset(tp);
-        let unanswered = consumer.unanswered_fetch(FAILING_MAX);
-        let unanswered = unanswered.filter(|_| !self.open.iter().any(is_behind));
+        let is_catching_up = self.open.iter().any(is_behind);
+        let unanswered = if is_catching_up { None } else { consumer.unanswered_fetch(FAILING_MAX) };
         let coordinator = consumer.coordinator_error().filter(|(age, _)| *age >= FAILING_MAX);
         match unanswered.or(coordinator.map(|(_, error)| error)) {
             Some(error) => self.reporter.outage(Side::Source, &error, "retrying"),

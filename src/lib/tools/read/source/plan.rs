@@ -124,9 +124,11 @@ impl Plan {
 
         for tp in partitions {
             // A fixed start may lie past the last stable offset.
-            let last = log_ends.of(tp).filter(|_| is_fixed(from)).unwrap_or_default().1;
+            let last =
+                if is_fixed(from) { log_ends.of(tp).unwrap_or_default().1 } else { Offset::ZERO };
             let log = plan.watermarks.of(tp).map(|(start, end)| (start, end.max(last)));
-            let position = start_position(from, log).filter(|_| !plan.unresolved.contains_key(tp));
+            let position =
+                if plan.unresolved.contains_key(tp) { None } else { start_position(from, log) };
             plan.from.insert(tp.clone(), position.unwrap_or(Position::Earliest));
         }
         for (tp, error) in std::mem::take(&mut plan.watermarks.failed) {

@@ -1,0 +1,296 @@
+//! Every hazard against every route by which a tool reads or writes a topic.
+//!
+//! A route has a script for each role that it can play, and each hazard runs all routes that have
+//! its role. So a new route gets one row here, and meets every guard. `tidy` keeps tools from
+//! reading or writing around `Source`, `Target` and `Job`.
+
+use std::path::Path;
+use std::process::Command;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tempfile::TempDir;
+
+use crate::support::http::get;
+use crate::support::mirror_process::MirrorProcess;
+use crate::support::produce_process::open_transaction;
+use crate::support::proxy::ProxiedNode;
+use crate::support::sandbox::CommandOutput;
+use crate::support::system::output_within;
+use crate::support::{TEST_TIMEOUT, until};
+
+/// Scripts run in bash. klog connects to `$A`, whose topic `t` is the source. `$B` is another
+/// cluster.
+#[derive(Clone, Copy, Default)]
+struct Route {
+    /// Prints or copies `t` from offset 1, which it names, to the end.
+    from_offset: Option<&'static str>,
+    /// Prints or copies the records of `t` that its last run has not.
+    resumes: Option<&'static str>,
+    /// Keeps reading `t`.
+    follows_source: Option<&'static str>,
+    /// Keeps writing to `t` in `$B` what is added to `t` in `$A` and to the file `log`.
+    follows_into_target: Option<&'static str>,
+    /// Adds the records of `t`, with their keys and timestamps, to the existing `t` in `$B`.
+    restores: Option<&'static str>,
+    /// Adds the lines `KEY:VALUE` of the file `log` to the existing `t` in `$A`.
+    writes_lines: Option<&'static str>,
+}
+
+fn routes() -> Vec<Route> {
+    let none = Route::default();
+    vec![
+        Route {
+            from_offset: Some("klog consume t -o 1 -e"),
+            follows_source: Some("klog consume t"),
+            ..none
+        },
+        Route { from_offset: Some("klog consume t -o 1:end --order time"), ..none },
+        Route { from_offset: Some("klog consume t -o 1 --last-per-key"), ..none },
+        Route {
+            from_offset: Some("klog consume t -g new -o 1 -e"),
+            resumes: Some("klog consume t -g g -e"),
+            follows_source: Some("klog consume t -g g"),
+            ..none
+        },
+        Route {
+            resumes: Some("klog consume t -g g -e --exec cat"),
+            follows_source: Some("klog consume t -g g --exec cat"),
+            ..none
+        },
+        Route {
+            resumes: Some("[ -e ran ] || klog consume t -g g -e > ran; klog consume --backlog g"),
+            ..none
+        },
+        Route {
+            follows_source: Some("klog consume t --share s -o start --exec cat --discard-failed"),
+            ..none
+        },
+        Route { from_offset: Some("klog topic count t -o 1 --by .value"), ..none },
+        Route {
+            from_offset: Some("klog topic copy t --to $B -o 1"),
+            follows_source: Some("klog topic copy t --to $B --follow"),
+            follows_into_target: Some("klog topic copy t --to $B --follow"),
+            restores: Some("klog topic copy t --to $B --append"),
+            ..none
+        },
+        Route {
+            from_offset: Some("klog topic copy t --to $B -o 1 --txn x"),
+            resumes: Some("klog topic copy t --to $B --txn x"),
+            follows_source: Some("klog topic copy t --to $B --txn x --follow"),
+            follows_into_target: Some("klog topic copy t --to $B --txn x --follow"),
+            restores: Some("klog topic copy t --to $B --txn x --append"),
+            ..none
+        },
+        Route {
+            resumes: Some("klog mirror $A $B -t t"),
+            follows_source: Some("klog mirror $A $B -t t --follow"),
+            follows_into_target: Some("klog mirror $A $B -t t --follow"),
+            ..none
+        },
+        Route {
+            restores: Some("klog consume t -e -J > dump; klog produce t -J -b $B < dump"),
+            writes_lines: Some("klog produce t -K: < log"),
+            ..none
+        },
+        Route {
+            restores: Some("klog consume t -e -J > dump; klog produce t -J -b $B --txn x < dump"),
+            writes_lines: Some("klog produce t -K: --txn x < log"),
+            ..none
+        },
+        Route { follows_into_target: Some("klog produce t -b $B --follow log"), ..none },
+    ]
+}
+
+/// Two clusters, and a working directory.
+struct Scene {
+    a: ProxiedNode,
+    b: ProxiedNode,
+    directory: TempDir,
+}
+
+impl Scene {
+    fn command(&self, script: &str) -> Command {
+        let programs = Path::new(env!("CARGO_BIN_EXE_klog")).parent().unwrap();
+        let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
+        let mut command = Command::new("bash");
+        command.args(["-ec", script]).current_dir(self.directory.path()).env("PATH", path);
+        command.env("KLOG_BROKERS", &self.a.address);
+        command.env("A", &self.a.address).env("B", &self.b.address);
+        for name in ["XDG_DATA_HOME", "XDG_CONFIG_HOME"] {
+            command.env(name, self.directory.path());
+        }
+        command
+    }
+
+    fn run(&self, script: &str) -> CommandOutput {
+        CommandOutput::from_output(&output_within(&mut self.command(script), TEST_TIMEOUT))
+    }
+
+    #[track_caller]
+    fn ok(&self, script: &str) -> String {
+        self.run(script).assert_success().stdout
+    }
+
+    /// Adds a record with this key and value to `t`, and a line to `log`.
+    fn add(&self, word: &str) {
+        self.ok(&format!("echo {word}:{word} | tee -a log | klog produce t -K:"));
+    }
+}
+
+/// Runs `hazard` in a new scene for each route that has the role.
+fn for_each_route(role: fn(Route) -> Option<&'static str>, hazard: fn(&Scene, &str)) {
+    let scripts = Vec::from_iter(routes().into_iter().filter_map(role));
+    assert!(scripts.len() > 1);
+    for script in scripts {
+        eprintln!("route: {script}");
+        let directory = tempfile::tempdir().unwrap();
+        hazard(&Scene { a: ProxiedNode::start(), b: ProxiedNode::start(), directory }, script);
+    }
+}
+
+/// Checks that a run fails because offset 1 is gone, but has delivered the record "kept".
+fn expect_gap(scene: &Scene, script: &str) {
+    scene.ok("klog topic trim t -o 2 --yes");
+    let output = scene.run(script).assert_failure(1, &["offset 1 was deleted before it was read"]);
+    let delivered = output.stdout + &scene.run("klog consume t -e -b $B").stdout;
+    assert!(delivered.contains("kept") && !delivered.contains("lost"), "{delivered}");
+}
+
+#[test]
+fn a_trimmed_start_offset_fails_after_the_remaining_records() {
+    for_each_route(
+        |route| route.from_offset,
+        |scene, script| {
+            ["first", "lost", "kept"].iter().for_each(|word| scene.add(word));
+            expect_gap(scene, script);
+        },
+    );
+}
+
+#[test]
+fn trimmed_unread_records_fail_after_the_remaining_ones() {
+    for_each_route(
+        |route| route.resumes,
+        |scene, script| {
+            scene.add("first");
+            scene.ok(script);
+            ["lost", "kept"].iter().for_each(|word| scene.add(word));
+            expect_gap(scene, script);
+        },
+    );
+}
+
+#[test]
+fn an_open_transaction_is_not_mistaken_for_the_end() {
+    for_each_route(
+        |route| route.from_offset,
+        |scene, script| {
+            ["first", "second"].iter().for_each(|word| scene.add(word));
+            let (mut producer, _stdin) = open_transaction(&scene.a.node, "t", "open");
+            scene.run(&format!("{script} --timeout 1s")).assert_failure(1, &["open transaction"]);
+            producer.kill().unwrap();
+            producer.wait().unwrap();
+        },
+    );
+}
+
+/// Checks the log, the health and the metrics of a route while `down` is away and comes back.
+fn expect_outage(scene: &Scene, script: &str, down: &ProxiedNode, verbs: [&str; 2]) {
+    scene.add("first");
+    let command = &mut scene.command(&format!("exec {script} --http 127.0.0.1:0 > /dev/null"));
+    let mut job = MirrorProcess::spawn(command);
+    let started = job.stderr_lines.find(|line| line.starts_with("klog: started ")).unwrap();
+    let address = started.rsplit_once("http://").unwrap().1.strip_suffix("/metrics").unwrap();
+    let wait_for_metrics = |count: u32| {
+        let lines = [format!("_records_out_total {count}\n"), "_lag_records 0\n".to_owned()];
+        until("the records are counted", TEST_TIMEOUT, || {
+            let (_, page) = get(address, "/metrics");
+            lines.iter().all(|line| page.contains(line)).then_some(())
+        });
+    };
+    wait_for_metrics(1);
+    assert_eq!(get(address, "/health").0, 200, "an idle job is healthy");
+
+    down.set_disconnected(true);
+    job.expect_stderr(&format!("klog: cannot {}: ", verbs[0]));
+    assert_eq!(get(address, "/health").0, 503);
+    down.set_disconnected(false);
+    job.expect_stderr(&format!(": {} again", verbs[1]));
+    scene.add("second");
+    wait_for_metrics(2);
+    until("the job is healthy", TEST_TIMEOUT, || (get(address, "/health").0 == 200).then_some(()));
+
+    kill(Pid::from_raw(job.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+    job.expect_stderr("klog: stopped ");
+    assert!(job.child.wait().unwrap().success());
+}
+
+#[test]
+fn an_outage_of_the_source_is_reported_and_survived() {
+    for_each_route(
+        |route| route.follows_source,
+        |scene, script| expect_outage(scene, script, &scene.a, ["read", "reading"]),
+    );
+}
+
+#[test]
+fn an_outage_of_the_target_is_reported_and_survived() {
+    for_each_route(
+        |route| route.follows_into_target,
+        |scene, script| expect_outage(scene, script, &scene.b, ["write", "writing"]),
+    );
+}
+
+#[test]
+fn a_record_past_the_retention_is_refused() {
+    for_each_route(
+        |route| route.restores,
+        |scene, script| {
+            scene.ok("klog topic create t -c retention.ms=-1; klog topic create t -b $B");
+            scene.ok("echo old | klog produce t --timestamp 2001-01-01");
+            scene.run(script).assert_failure(1, &["retention"]);
+            assert_eq!(scene.ok("klog consume t -e -b $B"), "");
+        },
+    );
+}
+
+/// Creates a compacted `t` whose keys are where librdkafka puts them.
+fn fill_like_librdkafka(scene: &Scene, cluster: &str) {
+    scene.ok(&format!(
+        "klog topic create t -b {cluster} -p 6 -c cleanup.policy=compact
+         seq 12 | sed 's/.*/key&:old/' | klog produce t -b {cluster} -K: --partitioner consistent"
+    ));
+}
+
+/// Checks that the 12 keys have only their new value.
+fn expect_replaced(scene: &Scene, cluster: &str) {
+    let current = scene.ok(&format!("klog consume t -b {cluster} --last-per-key"));
+    assert_eq!(current, "new\n".repeat(12));
+}
+
+#[test]
+fn a_new_value_goes_where_the_earlier_records_of_its_key_are() {
+    for_each_route(
+        |route| route.writes_lines,
+        |scene, script| {
+            fill_like_librdkafka(scene, "$A");
+            scene.ok(&format!("seq 12 | sed 's/.*/key&:new/' > log; {script}"));
+            expect_replaced(scene, "$A");
+        },
+    );
+}
+
+#[test]
+fn a_restored_value_goes_where_the_earlier_records_of_its_key_are() {
+    for_each_route(
+        |route| route.restores,
+        |scene, script| {
+            fill_like_librdkafka(scene, "$B");
+            scene
+                .ok("klog topic create t -p 6; seq 12 | sed 's/.*/key&:new/' | klog produce t -K:");
+            scene.ok(script);
+            expect_replaced(scene, "$B");
+        },
+    );
+}
