@@ -20,6 +20,7 @@ fn code(json: &Value) -> Option<&str> {
 fn one_condition_has_one_code() {
     let node = Node::start();
     ok_words(&node, "topic create t u", "");
+    ok_words(&node, "produce u", "1\n");
     let taken = format!("console --listen {}", node.address());
     let missing_group = [
         "group describe x",

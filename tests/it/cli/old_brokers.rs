@@ -148,7 +148,7 @@ fn mirror_skips_configs_unknown_to_the_target() {
         ok(&from.node, &["produce", "t"], line.as_bytes());
         let (code, message) = run(&format!("mirror {} {}", from.address, to.address()));
         assert!(
-            code == Some(0) && message.matches("message.format.version").count() == 1,
+            code == Some(0) && message.matches("without message.format.version").count() == 1,
             "{message}"
         );
     }

@@ -43,7 +43,8 @@ fn mirror_pipelines_requests_to_source_and_target() {
             ok(&from.node, &["consume", name, "-g", name, "-o", "start", "-c", "1"], b"");
         }
         let was_pipelined = if is_source { from.hold_next(api) } else { to.hold_next(api) };
-        ok(&to.node, &["mirror", &from.address, &to.address, "--groups", ".*"], b"");
+        // Without names, one request for all topics would first look for those of other tools.
+        ok(&to.node, &["mirror", &from.address, &to.address, "-ta", "-tb", "--groups", ".*"], b"");
         assert_eq!(was_pipelined.try_recv(), Ok(true), "{api:?}");
         check(&to.node, &["consume", "b", "-g", "b", "-e"], "y\n");
     }

@@ -570,13 +570,18 @@ fn copy_does_not_resume_into_a_recreated_target() {
     ok(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"");
     ok(&node, &["topic", "delete", "b", "-y"], b"");
     ok(&node, &["topic", "create", "b"], b"");
+    ok(&node, &["topic", "copy", "a", "b", "--txn", "id"], b"");
+    until_committed(&node, "b", &lines(1..=3));
+
+    ok(&node, &["topic", "delete", "b", "-y"], b"");
+    ok(&node, &["produce", "b"], b"0\n");
     assert_exit(
         &klog(&node, &["topic", "copy", "a", "b", "--txn", "id"], b""),
         1,
         &["already exists", "--append"],
     );
     ok(&node, &["topic", "copy", "a", "b", "--txn", "id", "--append"], b"");
-    until_committed(&node, "b", &lines(1..=3));
+    until_committed(&node, "b", &lines(0..=3));
 }
 
 #[test]

@@ -1,10 +1,12 @@
-//! Tracks what the target has acknowledged or rejected.
+//! Tags each record with its source offset, and tracks what the target has acknowledged or rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::client::{ClientError, DeliveryReport};
+use crate::client::{
+    ClientError, ConsumerRecord, DeliveryReport, NewRecord, PushError, TopicWriter,
+};
 use crate::tools::offset_map::OffsetMap;
-use crate::tools::write::job::DEAD_LETTER;
+use crate::tools::write::job::{DEAD_LETTER, Job};
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName, TopicPartition};
 
@@ -61,6 +63,27 @@ impl DeliveryState {
         }
         Ok(())
     }
+}
+
+/// Passes a record to the job. Its tag is the offset of its `source` with the bits of `flags`.
+#[inline]
+pub(super) fn send(
+    job: &mut Job<'_>,
+    writer: &mut TopicWriter,
+    new: &NewRecord<'_>,
+    (tp, source): (&TopicPartition, &ConsumerRecord<'_>),
+    flags: u64,
+) -> Result<(), ToolError> {
+    // Keep the codec. Uncompressed records need more space and may exceed the target's size limit.
+    writer.set_compression(source.batch.compression);
+    let Err(error) = job.send(writer, new, source.offset.get().unsigned_abs() | flags)? else {
+        return Ok(());
+    };
+    let message = format!("{tp} offset {}: {error}", source.offset);
+    let PushError::TooLarge { bytes_len, bytes_max } = error else {
+        return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
+    };
+    Err(ToolError { message, ..ClientError::RecordTooLarge { bytes_len, bytes_max }.into() })
 }
 
 fn failure(deliveries: &DeliveryReport, offset: u64, error: &ClientError) -> ToolError {

@@ -18,13 +18,13 @@ use std::collections::BTreeMap;
 
 use crate::client::{Acks, Cluster, TopicInfo};
 use crate::records::offset_expr::OffsetExpr;
+use crate::records::record::{InputRecord, RecordView};
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName, TopicPartition};
 use copier::CopierParams;
 pub use copier::{Copier, CopyOutcome};
 pub use group::check_checkpoint_group;
-pub use write::{Transform, Transformed};
 
 /// Client properties that a copy needs to preserve order, avoid duplicates, skip aborted records
 /// and resume at the log start.
@@ -37,6 +37,22 @@ pub const CLIENT_PROPERTIES: &[(&str, &str)] = &[
 ];
 
 const GAP_HINT: &str = "the target lacks those records; raise the source's retention, or accept gaps with --allow-loss";
+
+/// Selects and edits the records of a copy.
+pub trait Transform {
+    /// Returns what to write for a record. An error stops the copy, unless it is
+    /// [`ToolErrorKind::RecordRejected`] and the copy has a dead-letter topic.
+    fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError>;
+}
+
+/// The result of a [`Transform`].
+#[derive(Debug)]
+pub enum Transformed<'r> {
+    /// The record itself.
+    Unchanged,
+    /// Any number of records. One without a partition is partitioned again.
+    Replaced(Vec<InputRecord<'r>>),
+}
 
 /// The next offset of each source partition, and where its earlier records are in the target.
 type Checkpoints = BTreeMap<TopicPartition, (Offset, OffsetMap)>;

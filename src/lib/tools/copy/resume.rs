@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::checkpoints::{CheckpointStore, Saved, StoredOffsets};
+use super::dead_letters::DeadLetters;
 use super::delivery::target_truncated;
 use super::group::check_checkpoint_group;
 use super::{
@@ -25,10 +26,10 @@ use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::tools::read::source::{POLL_TIMEOUT, Ranges, Source, SourceEvent, Subscription};
 use crate::tools::read::time_range;
-use crate::tools::write::job::{Guarantee, ProgressStore};
+use crate::tools::write::job::{Guarantee, Job, JobParams, ProgressStore};
 use crate::tools::write::target::{SchemaIdCheck, SplitKeys, Subjects, Target, TargetRules};
 use crate::tools::{
-    CancellationToken, Endpoint, Reporter, Silent, ToolError, ToolErrorKind, log_end,
+    CancellationToken, Endpoint, Reporter, Side, Silent, ToolError, ToolErrorKind, log_end,
 };
 use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
 
@@ -208,7 +209,7 @@ impl<'a> CopyPlan<'a> {
             self.check_filter(&matching)?;
             self.resumes = matching.keys().any(|tp| tp.topic == *from);
         }
-        let Some(other) = other_target.filter(|_| !self.resumes) else { return Ok(()) };
+        let (Some(other), false) = (other_target, self.resumes) else { return Ok(()) };
         if self.existing_target.is_some() && !self.has_empty_target {
             let id = id.to_owned();
             return Err(ResumeError::OtherTarget { id, from: from.clone(), to: to.clone(), other });
@@ -252,6 +253,7 @@ impl<'a> CopyPlan<'a> {
         let CopyPlan { from, to, reporter, .. } = *self;
         let params = CopierParams { from, to, follows, allows_loss, reporter };
         let mut copier = Copier::new(params, guarantee, cancellation)?;
+        copier.dead_letters = self.dead_letters(&copier)?;
         if let Some(store) = &mut self.store {
             store.replicas = replicas;
         }
@@ -260,6 +262,40 @@ impl<'a> CopyPlan<'a> {
             return Err(error);
         }
         Ok(copier)
+    }
+
+    /// Returns whether dead letters go to the source's cluster, and the target is in another.
+    pub fn keeps_dead_letters_in_source(&self) -> bool {
+        self.params.masks && !self.shares_cluster
+    }
+
+    /// Returns the dead-letter topic, if the copy has one. Fails if it is not suitable.
+    pub fn dead_letter_target(&self) -> Result<Option<Target<'a>>, ToolError> {
+        let CopyParams { from, to, progress_topic, dead_letter, .. } = self.params;
+        let Some(name) = dead_letter else { return Ok(None) };
+        let is_in_target = !self.keeps_dead_letters_in_source();
+        let is_in_source = self.shares_cluster || !is_in_target;
+        if (is_in_source && name == from)
+            || (is_in_target && (name == to || Some(name) == progress_topic))
+        {
+            return Err(ToolError::invalid("--dead-letter needs a topic of its own"));
+        }
+        let endpoint = if is_in_target { self.to } else { self.from };
+        Target::for_dead_letters(endpoint, name.clone(), self.reporter).map(Some)
+    }
+
+    fn dead_letters(&self, copier: &Copier<'a>) -> Result<Option<DeadLetters<'a>>, ToolError> {
+        let Some(target) = self.dead_letter_target()? else { return Ok(None) };
+        if !self.keeps_dead_letters_in_source() {
+            let cluster = if self.shares_cluster { None } else { self.as_of.id.clone() };
+            return Ok(Some(DeadLetters::new(target, None, cluster, self.reporter)));
+        }
+        let on_delivery = copier.routes.on_failure();
+        let follows = self.params.follows;
+        let params = JobParams { guarantee: Guarantee::Gapless, follows, on_delivery };
+        let mut job = Job::on_side(Side::Source, self.from, params, self.reporter)?;
+        job.cancellation = copier.job.cancellation.clone();
+        Ok(Some(DeadLetters::new(target, Some(job), None, self.reporter)))
     }
 
     /// Fails if the client may not read the target, which a resumed run is going to need.
@@ -292,7 +328,9 @@ impl<'a> CopyPlan<'a> {
         let checkpoints = &saved.checkpoints;
         self.check_filter(checkpoints)?;
         self.add_route(copier, &saved, target.partitions.len())?;
-        self.open_dead_letters(copier)?;
+        if let Some(dead_letters) = &mut copier.dead_letters {
+            dead_letters.attach(&copier.job)?;
+        }
 
         let ends = self.check_source(copier, checkpoints)?;
         let offset_maps = match txn {

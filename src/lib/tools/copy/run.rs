@@ -141,8 +141,10 @@ impl<'a> CopyPlan<'a> {
 
     /// Returns why a copy that ends now may lack records, if it cannot read its source.
     fn source_outage(&self) -> Option<ToolError> {
-        let notice =
-            self.reporter.status()?.outage(Side::Source).filter(|_| self.params.follows)?;
+        if !self.params.follows {
+            return None;
+        }
+        let notice = self.reporter.status()?.outage(Side::Source)?;
         let message =
             format!("interrupted during an outage, so the copy may be incomplete: {notice}");
         Some(ToolError::new(ToolErrorKind::Cancelled, message))

@@ -5,12 +5,12 @@
 use std::ops::ControlFlow;
 
 use super::dead_letters::DeadLetters;
-use super::delivery::REPARTITIONED;
+use super::delivery::{REPARTITIONED, send};
 use super::routes::Route;
-use super::{Copier, source_truncated};
+use super::{Copier, Transform, Transformed, source_truncated};
 use crate::client::{
     ClientError, CompressedRecords, Compression, ConsumerRecord, Fetched, FetchedBatch, Header,
-    NO_TIMESTAMP, NewRecord, PushError, TopicWriter,
+    NO_TIMESTAMP, NewRecord,
 };
 use crate::records::record::{HeaderView, InputRecord, RecordView};
 use crate::tools::write::job::Job;
@@ -24,22 +24,6 @@ use crate::types::{Offset, TopicPartition, WallMs};
 const REUSED_GZIP_BYTES_MIN: usize = 8 << 10;
 const REUSED_BYTES_MIN: usize = 64 << 10;
 const REUSED_SLOW_BYTES_MIN: usize = 256 << 10;
-
-/// Selects and edits the records of a copy.
-pub trait Transform {
-    /// Returns what to write for a record. An error stops the copy, unless it is
-    /// [`ToolErrorKind::RecordRejected`] and the copy has a dead-letter topic.
-    fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError>;
-}
-
-/// The result of a [`Transform`].
-#[derive(Debug)]
-pub enum Transformed<'r> {
-    /// The record itself.
-    Unchanged,
-    /// Any number of records. One without a partition is partitioned again.
-    Replaced(Vec<InputRecord<'r>>),
-}
 
 /// Why the rest of a fetch is not copied.
 enum Stop {
@@ -335,27 +319,6 @@ impl<'b> Held<'b> {
         self.records.max_timestamp = self.records.max_timestamp.max(timestamp.0);
         true
     }
-}
-
-/// Passes a record to the job. Its tag is the offset of its `source` with the bits of `flags`.
-#[inline]
-pub(super) fn send(
-    job: &mut Job<'_>,
-    writer: &mut TopicWriter,
-    new: &NewRecord<'_>,
-    (tp, source): (&TopicPartition, &ConsumerRecord<'_>),
-    flags: u64,
-) -> Result<(), ToolError> {
-    // Keep the codec. Uncompressed records need more space and may exceed the target's size limit.
-    writer.set_compression(source.batch.compression);
-    let Err(error) = job.send(writer, new, source.offset.get().unsigned_abs() | flags)? else {
-        return Ok(());
-    };
-    let message = format!("{tp} offset {}: {error}", source.offset);
-    let PushError::TooLarge { bytes_len, bytes_max } = error else {
-        return Err(ToolError::new(ToolErrorKind::RecordRejected, message));
-    };
-    Err(ToolError { message, ..ClientError::RecordTooLarge { bytes_len, bytes_max }.into() })
 }
 
 fn headers_of<'r>(record: &'r InputRecord<'_>) -> Vec<Header<'r>> {

@@ -10,7 +10,7 @@ use crate::records::text::shell_quote;
 use crate::tools::copy::{Copier, CopierParams, CopyOutcome};
 use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
 use crate::tools::write::job::Guarantee;
-use crate::tools::{CancellationToken, ToolError, ToolErrorKind};
+use crate::tools::{CancellationToken, Side, ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, TopicPartition};
 
 /// How often all checkpoints are committed, and groups, topics and configs are synced.
@@ -91,8 +91,8 @@ impl<'a> Mirror<'a> {
         })
     }
 
-    /// Reports the first of a series of failed checkpoints, and the recovery. Returns whether the
-    /// saved checkpoints are now behind, or the error if it ends the run.
+    /// Reports the first of a series of failed checkpoints, and the recovery. An outage has its own
+    /// notices. Returns whether a failure is now reported, or the error if it ends the run.
     fn report_checkpoint(
         &self,
         result: Result<(), ToolError>,
@@ -108,9 +108,12 @@ impl<'a> Mirror<'a> {
             }
             // Keep copying. The next checkpoint replaces this one.
             Err(error) if outcome == CopyOutcome::Yielded && error.is_retriable() => {
-                if !was_behind {
-                    self.reporter.warn(&format!("{error:#}; retrying"));
+                let status = self.reporter.status();
+                let has_outage = |side| status.is_some_and(|it| it.outage(side).is_some());
+                if was_behind || has_outage(Side::Source) || has_outage(Side::Target) {
+                    return Ok(was_behind);
                 }
+                self.reporter.warn(&format!("{error:#}; retrying"));
                 Ok(true)
             }
             Err(error) => Err(error),

@@ -90,7 +90,7 @@ impl Destination {
     ) -> Target<'a> {
         let RedriveRules { allows_loss, names_partitioner, subjects } = params.rules.clone();
         // Without `to`, every record returns to a topic that has had the same bytes.
-        let subjects = subjects.filter(|_| params.to.is_some() && !allows_loss);
+        let subjects = if params.to.is_some() && !allows_loss { subjects } else { None };
         let rules =
             TargetRules { allows_loss, names_partitioner, subjects, ..TargetRules::default() };
         Target::new(endpoint, self.info.name.clone(), rules, reporter)

@@ -161,7 +161,8 @@ impl Planner<'_> {
         contents: &Contents<'_>,
     ) -> Result<(), ToolError> {
         // A topic with the original's name may be the copy, whose records have another form.
-        if let Some(cluster) = errors.cluster.filter(|_| self.plan.params.to.is_none())
+        if let Some(cluster) = errors.cluster
+            && self.plan.params.to.is_none()
             && self.endpoint.client.cluster().id.as_deref().map(str::as_bytes) != Some(cluster)
         {
             let message = format!("its original topic is in cluster {}", excerpt(cluster));

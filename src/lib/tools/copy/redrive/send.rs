@@ -13,7 +13,7 @@ use super::{
 };
 use crate::client::ConsumerRecord;
 use crate::records::text::count_of;
-use crate::tools::copy::write::send;
+use crate::tools::copy::delivery::send;
 use crate::tools::read::source::Ranges;
 use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, is_fenced, replicas_of};
 use crate::tools::write::target::{EncodeBuffers, Target};

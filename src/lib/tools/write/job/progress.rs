@@ -137,6 +137,11 @@ impl ProgressStore {
         }
         let message = format!("the progress in '{topic}' would expire under its cleanup.policy");
         let hint = format!("run: klog topic config set {topic} cleanup.policy=compact");
+        // Ledgers with this policy are in use, and their runs must go on.
+        if topic.as_str().starts_with(LEDGER_PREFIX) {
+            reporter.warn(&format!("{message}; {hint}"));
+            return Ok(());
+        }
         Err(ToolError::new(ToolErrorKind::StateTopic, message).hint(hint))
     }
 

@@ -50,8 +50,10 @@ impl Deletions {
         clusters: &Clusters,
         args: &CopyArgs,
     ) -> anyhow::Result<Option<Deletions>> {
-        let pipeline = filter.pipeline.for_tombstones().filter(|_| !filter.excludes_tombstones);
-        let Some(pipeline) = pipeline else { return Ok(None) };
+        if filter.excludes_tombstones {
+            return Ok(None);
+        }
+        let Some(pipeline) = filter.pipeline.for_tombstones() else { return Ok(None) };
         let source = compacts(&clusters.source, &args.from);
         let is_compacted = match source.map_err(|error| clusters.source_error(error))? {
             Some(false) => return Ok(None),

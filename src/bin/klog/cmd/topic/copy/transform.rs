@@ -201,7 +201,9 @@ impl Transform for RecordTransform<'_> {
             }
         }
         let skipped = self.worker.problems().iter().find(|it| it.kind == ProblemKind::Skipped);
-        if let Some(problem) = skipped.filter(|_| self.has_dead_letters) {
+        if let Some(problem) = skipped
+            && self.has_dead_letters
+        {
             return Err(bad_record(problem.message.clone()));
         }
         self.filter.problem_counts.add(self.worker.problems());
