@@ -6,6 +6,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::support::cli::{ok_words, run_words};
+use crate::support::http::get;
 use crate::support::mirror_process::MirrorProcess;
 use crate::support::proxy::ProxiedNode;
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -75,5 +76,25 @@ fn route_that_is_stopped_during_a_source_outage_fails() {
         from.set_disconnected(true);
         process.expect_stderr("cannot read: ");
         assert_eq!(stop(&mut process), Some(1), "{route}");
+    }
+}
+
+#[test]
+fn route_serves_its_metrics_and_health() {
+    for route in ROUTES {
+        let from = ProxiedNode::start();
+        let to = ProxiedNode::start();
+        let mut process = follow(&format!("{route} --http 127.0.0.1:0"), &from, &to);
+        let started = process.stderr_lines.find(|line| line.contains("started ")).unwrap();
+        let (_, url) = started.split_once("http://").unwrap();
+        let address = url.trim_end_matches("/metrics");
+        until("the record is counted", TEST_TIMEOUT, || {
+            get(address, "/metrics").1.contains("records_out_total 1\n").then_some(())
+        });
+        assert_eq!(get(address, "/health").0, 200, "{route}");
+
+        to.set_disconnected(true);
+        process.expect_stderr("cannot write: ");
+        assert_eq!(get(address, "/health").0, 503, "{route}");
     }
 }

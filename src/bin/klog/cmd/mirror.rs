@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::args::patterns;
+use crate::cmd::service::ServiceArgs;
 use crate::cmd::topic;
 use crate::cmd::topic::copy::{SafetyArgs, UNLIMITED_DELIVERY};
 use crate::command::{Names, Resource, Subcommand};
@@ -88,6 +89,8 @@ struct MirrorArgs {
     /// Show what would be mirrored
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    service: ServiceArgs,
 }
 
 #[derive(Serialize)]
@@ -269,23 +272,31 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
         return print_plan(&mirror, &topics, &target, out);
     }
 
-    let topics = mirror.prepare_topics(topics, &target)?;
-    let reselect: TopicSelector<'_> = &|source| match &topic_patterns {
-        Some(patterns) => {
-            let mut topics = select_topics(source, &[], Some(patterns), "").unwrap_or_default();
-            leave_out(&mut topics, source);
-            topics
-        }
-        None => topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect(),
-    };
-    let start = mirror.start_offsets(&topics, &BTreeSet::new())?;
-    let shutdown = signals::install(out)?;
-    let mut progress =
-        out.progress("mirrored", (!follows).then_some(u64::try_from(start.total)?), Unit::Records);
-    let summary =
-        mirror.run(&topics, start, reselect, &shutdown, |records| progress.set(records))?;
-    progress.clear();
-    print_summary(summary, out)
+    let activity = format!("mirroring {} to {}", args.from, args.to);
+    args.service.run(follows, &activity, out, || {
+        let topics = mirror.prepare_topics(topics, &target)?;
+        let reselect: TopicSelector<'_> = &|source| match &topic_patterns {
+            Some(patterns) => {
+                let mut topics = select_topics(source, &[], Some(patterns), "").unwrap_or_default();
+                leave_out(&mut topics, source);
+                topics
+            }
+            None => {
+                topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect()
+            }
+        };
+        let start = mirror.start_offsets(&topics, &BTreeSet::new())?;
+        let shutdown = signals::install(out)?;
+        let mut progress = out.progress(
+            "mirrored",
+            (!follows).then_some(u64::try_from(start.total)?),
+            Unit::Records,
+        );
+        let summary =
+            mirror.run(&topics, start, reselect, &shutdown, |records| progress.set(records))?;
+        progress.clear();
+        print_summary(summary, out)
+    })
 }
 
 /// Selects topics by `patterns`, or else by `names`. An empty list of patterns selects all

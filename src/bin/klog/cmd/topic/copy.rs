@@ -169,7 +169,23 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         return print_summary(&from, &to, Totals::default(), 0.0, None, out);
     }
 
-    let shutdown = signals::install(out)?;
+    args.service.run(args.follow, &format!("copying {from} to {to}"), out, || {
+        let (copier, total) =
+            start(&mut plan, new_target, transform.as_mut(), &filter, &clusters, &args)?;
+        copy_records(&mut plan, copier, transform, (params, total), out)
+    })
+}
+
+/// Fences earlier runs, and creates the target. Returns the copier and its number of offsets.
+fn start<'a>(
+    plan: &mut CopyPlan<'a>,
+    new_target: Option<NewTarget<'_>>,
+    transform: Option<&mut RecordTransform<'_>>,
+    filter: &Filter,
+    clusters: &Clusters,
+    args: &CopyArgs,
+) -> anyhow::Result<(Copier<'a>, i64)> {
+    let shutdown = signals::install(clusters.source.out)?;
     let replicas = match &plan.existing_target {
         Some(existing) if args.txn.is_some() => {
             target::replication_factor(clusters.target(), existing)
@@ -177,21 +193,22 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(_) | None => new_target.as_ref().and_then(|new| new.topic.replicas),
     };
     let mut copier = plan.copier(replicas, &shutdown)?;
-    if let Some(transform) = &mut transform {
-        transform.deletions = Deletions::new(&filter, &plan, &clusters, &args)?;
+    let mut has_deletions = false;
+    if let Some(transform) = transform {
+        transform.deletions = Deletions::new(filter, plan, clusters, args)?;
+        has_deletions = transform.deletions.is_some();
     }
     let target = match new_target {
-        Some(new_target) => new_target.create(&clusters, &args)?,
-        None => target::reuse(&clusters, &args, &plan)?,
+        Some(new_target) => new_target.create(clusters, args)?,
+        None => target::reuse(clusters, args, plan)?,
     };
-    let has_deletions = transform.as_ref().is_some_and(|it| it.deletions.is_some());
     if has_deletions && args.txn.is_some() && !plan.resumes && !args.append {
         let context =
-            format!("cannot read '{to}', whose keys a later run needs for its tombstones");
+            format!("cannot read '{}', whose keys a later run needs for its tombstones", args.to);
         plan.check_readable(&target).context(context)?;
     }
     let total = plan.start(&mut copier, &target).map_err(explain)?;
-    copy_records(&mut plan, copier, transform, (params, total), out)
+    Ok((copier, total))
 }
 
 /// Returns how to encode records for the subjects of the target, if its registry is known.

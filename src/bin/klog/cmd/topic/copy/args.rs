@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::args::{self, KeyValue};
+use crate::cmd::service::ServiceArgs;
 use crate::cmd::topic::filter::FilterArgs;
 
 #[derive(clap::Args)]
@@ -99,6 +100,8 @@ pub struct CopyArgs {
     pub filter: FilterArgs,
     #[command(flatten)]
     pub safety: SafetyArgs,
+    #[command(flatten)]
+    pub service: ServiceArgs,
 }
 
 impl CopyArgs {
