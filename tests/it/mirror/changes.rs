@@ -473,10 +473,11 @@ fn following_mirror_survives_a_source_outage() {
     let to = Node::start();
     let mirrored = |expected: &str| wait_for_records(&to, "t", expected);
     ok(&from.node, &["produce", "t"], b"1\n");
-    let mut mirror = MirrorProcess::start(&from.address, &to);
+    let words = ["mirror", &from.address, to.address(), "--follow", "-v"];
+    let mut mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(words));
     mirrored("1\n");
     from.set_disconnected(true);
-    mirror.expect_stderr("; retrying");
+    mirror.expect_stderr("; retrying the checkpoint");
     from.set_disconnected(false);
     ok(&from.node, &["produce", "t"], b"2\n");
     mirrored("1\n2\n");

@@ -29,9 +29,9 @@ impl MirrorProcess {
         // Only some tests create the group.
         let stderr_lines =
             std::mem::replace(&mut follower.stderr_lines, Box::new(std::iter::empty()));
-        follower.stderr_lines = Box::new(
-            stderr_lines.filter(|line| !line.contains("no group in the source matches 'g'")),
-        );
+        let noise = ["no group in the source matches 'g'", "started mirroring"];
+        follower.stderr_lines =
+            Box::new(stderr_lines.filter(move |line| !noise.iter().any(|it| line.contains(it))));
         follower
     }
 

@@ -39,6 +39,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/copy/redrive/", &["topic redrive"]),
     ("tools/copy/", &["topic copy", "mirror"]),
     ("tools/write/target/", &["produce", "topic copy"]),
+    ("tools/write/create", &["topic copy", "mirror"]),
     ("tools/write/job/", &["topic copy"]),
     ("tools/log_end.rs", &["topic copy"]),
     ("tools/follow/", &["produce"]),

@@ -111,6 +111,7 @@ impl<'a> Mirror<'a> {
                 let status = self.reporter.status();
                 let has_outage = |side| status.is_some_and(|it| it.outage(side).is_some());
                 if was_behind || has_outage(Side::Source) || has_outage(Side::Target) {
+                    self.reporter.debug(&format!("{error:#}; retrying the checkpoint"));
                     return Ok(was_behind);
                 }
                 self.reporter.warn(&format!("{error:#}; retrying"));
