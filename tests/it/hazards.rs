@@ -9,6 +9,7 @@ use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::support::http::get;
@@ -20,7 +21,7 @@ use crate::support::system::output_within;
 use crate::support::{TEST_TIMEOUT, until};
 
 /// Scripts run in bash. klog connects to `$A`, whose topic `t` is the source. `$B` is another
-/// cluster.
+/// cluster. Their schema registries are `$RA` and `$RB`.
 #[derive(Clone, Copy, Default)]
 struct Route {
     /// Prints or copies `t` from offset 1, which it names, to the end.
@@ -116,7 +117,11 @@ impl Scene {
         let mut command = Command::new("bash");
         command.args(["-ec", script]).current_dir(self.directory.path()).env("PATH", path);
         command.env("KLOG_BROKERS", &self.a.address);
-        command.env("A", &self.a.address).env("B", &self.b.address);
+        for (name, cluster) in [("A", &self.a), ("B", &self.b)] {
+            let (_, registry) = cluster.node.ready_line().rsplit_once("registry ").unwrap();
+            command.env(format!("R{name}"), registry.trim_end().trim_end_matches(')'));
+            command.env(name, &cluster.address);
+        }
         for name in ["XDG_DATA_HOME", "XDG_CONFIG_HOME"] {
             command.env(name, self.directory.path());
         }
@@ -145,7 +150,8 @@ fn for_each_route(role: fn(Route) -> Option<&'static str>, hazard: fn(&Scene, &s
     for script in scripts {
         eprintln!("route: {script}");
         let directory = tempfile::tempdir().unwrap();
-        hazard(&Scene { a: ProxiedNode::start(), b: ProxiedNode::start(), directory }, script);
+        let start = || ProxiedNode::with_arguments(&["--registry-listen", "127.0.0.1:0"]);
+        hazard(&Scene { a: start(), b: start(), directory }, script);
     }
 }
 
@@ -282,15 +288,53 @@ fn a_new_value_goes_where_the_earlier_records_of_its_key_are() {
 }
 
 #[test]
-fn a_restored_value_goes_where_the_earlier_records_of_its_key_are() {
+fn a_restore_does_not_put_a_key_into_a_second_partition() {
     for_each_route(
         |route| route.restores,
         |scene, script| {
             fill_like_librdkafka(scene, "$B");
             scene
                 .ok("klog topic create t -p 6; seq 12 | sed 's/.*/key&:new/' | klog produce t -K:");
-            scene.ok(script);
-            expect_replaced(scene, "$B");
+            scene.run(script).assert_failure(1, &["judging by the stored records"]);
+            assert_eq!(scene.ok("klog consume t -e -b $B"), "old\n".repeat(12));
+        },
+    );
+}
+
+/// Registers a record with one field as the first schema of a registry.
+fn register(scene: &Scene, registry: &str, subject: &str, field: &str) {
+    let schema =
+        json!({ "type": "record", "name": "R", "fields": [{ "name": field, "type": "int" }] });
+    scene.ok(&format!(
+        "klog schema register {subject} - --type avro --registry {registry} <<< '{schema}'"
+    ));
+}
+
+#[test]
+fn a_schema_id_that_means_another_schema_is_not_written() {
+    for_each_route(
+        |route| route.restores,
+        |scene, script| {
+            register(scene, "$RA", "t-value", "debit");
+            register(scene, "$RB", "other-value", "credit");
+            scene.ok(
+                r#"klog topic create t -b $B; klog produce t --registry $RA <<< '{"debit":1}'"#,
+            );
+            scene.run(script).assert_failure(1, &["schema id 1 is another schema"]);
+            assert_eq!(scene.ok("klog consume t -e -b $B -f ."), "");
+        },
+    );
+}
+
+#[test]
+fn plain_json_is_encoded_with_the_subject_of_its_topic() {
+    for_each_route(
+        |route| route.writes_lines,
+        |scene, script| {
+            register(scene, "$RA", "t-value", "debit");
+            scene.ok(r#"klog topic create t; echo 'k:{"debit":1}' > log"#);
+            scene.ok(&format!("export KLOG_SCHEMA_REGISTRY_URL=$RA; {script}"));
+            assert_eq!(scene.ok("klog consume t -e -f '%s{hex}'"), "000000000102");
         },
     );
 }

@@ -17,8 +17,8 @@ use crate::records::time::now_ms;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::Order;
 use crate::tools::read::pipeline::OnError;
-use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::scan::Search;
+use crate::tools::read::source::Ranges;
 use crate::tools::read::time_range::TimeFilter;
 use crate::types::{Offset, TopicName};
 

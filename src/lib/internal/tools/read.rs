@@ -34,10 +34,6 @@ pub mod snapshot {
     pub use crate::tools::read::snapshot::{offsets_count, ranges};
 }
 
-pub mod range_reader {
-    pub use crate::tools::read::range_reader::Ranges;
-}
-
 pub mod source {
     pub use crate::tools::read::source::{
         POLL_TIMEOUT, Plan, PlanParams, Ranges, Resumed, Source, SourceEvent, Subscription,

@@ -8,10 +8,6 @@ pub mod count;
 pub mod diff;
 mod owned_record;
 pub mod pipeline;
-/// Temporary.
-pub mod range_reader {
-    pub use super::source::Ranges;
-}
 pub mod scan;
 pub mod snapshot;
 pub mod source;

@@ -11,7 +11,7 @@ use crate::tools::Reporter;
 use crate::tools::admin::groups::GroupState;
 use crate::tools::log_end;
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::tools::read::source::Source;
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 

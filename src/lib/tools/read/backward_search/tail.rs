@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
 use super::partition::{Match, PartitionSearch};
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::types::{CollectMap as _, Offset, RecordCount, TopicPartition};
 
 /// The first round reads this many offsets across all partitions, or 2N if that is more. With few

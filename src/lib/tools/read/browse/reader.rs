@@ -14,8 +14,8 @@ use crate::records::offset_expr::OffsetExpr;
 use crate::records::payload::Style;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::{Order, Page};
-use crate::tools::read::range_reader::Ranges;
 use crate::tools::read::scan::{ScanError, ScanLimit, ScanParams, Scanner};
+use crate::tools::read::source::Ranges;
 use crate::tools::read::time_range::TimeFilter;
 use crate::types::{CollectMap as _, TopicId, TopicPartition};
 

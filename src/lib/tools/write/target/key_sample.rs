@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use super::topic::unless_refused;
 use crate::client::{ClientError, ConsumerRecord, Isolation, Partitioner};
 use crate::tools::read::blocking::read_records;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::tools::reporter::Silent;
 use crate::tools::{Endpoint, ToolError};
 use crate::types::{PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};

@@ -11,7 +11,7 @@ use crate::registry::SchemaText;
 use crate::tools::admin::state_topics::SCHEMAS_TOPIC;
 use crate::tools::offsets::is_unknown_topic;
 use crate::tools::read::blocking::read_records;
-use crate::tools::read::range_reader::Ranges;
+use crate::tools::read::source::Ranges;
 use crate::tools::reporter::Silent;
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::{CollectMap as _, TopicName, TopicPartition};
