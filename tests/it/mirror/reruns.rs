@@ -87,6 +87,19 @@ fn copy_that_fails_at_its_first_record_can_run_again() {
 }
 
 #[test]
+fn repeated_copy_is_stopped_by_the_same_misplaced_keys() {
+    let node = Node::start();
+    ok_words(&node, "topic create t c -p 6 -c cleanup.policy=compact", "");
+    let records = String::from_iter((1..=12).map(|number| format!("key{number}=value\n")));
+    ok_words(&node, "produce t -K =", &records);
+    ok_words(&node, "produce c -K = --partitioner consistent_random", &records);
+    for _ in 0..2 {
+        run_words(&node, "topic copy t c --append --txn id", "")
+            .assert_failure(1, &["judging by the stored records"]);
+    }
+}
+
+#[test]
 fn trimmed_start_offset_is_a_gap() {
     let node = Node::start();
     ok_words(&node, "topic create t sent -p 1", "");

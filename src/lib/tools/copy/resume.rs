@@ -63,6 +63,8 @@ pub struct CopyParams<'a> {
     pub merges_keys: bool,
     /// False if only the target topic is to be created.
     pub copies_records: bool,
+    /// Whether the target may have records from elsewhere.
+    pub appends: bool,
     /// Whether to continue past the current end of the source.
     pub follows: bool,
     /// Whether to copy even if the target would lose records.
@@ -405,7 +407,9 @@ impl<'a> CopyPlan<'a> {
             true => SplitKeys::Moved,
         };
         let compares_ids = self.params.schema_ids == SchemaIds::Compare && !self.shares_cluster;
-        let appends = self.existing_target.is_some() && !self.resumes && !self.has_empty_target;
+        // A run that this check has stopped leaves a checkpoint, so later runs need it too.
+        let appends =
+            self.params.appends && self.existing_target.is_some() && !self.has_empty_target;
         let rules = TargetRules {
             source: Some((self.from, from.clone())),
             allows_loss: self.params.allows_loss,

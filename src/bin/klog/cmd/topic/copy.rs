@@ -128,6 +128,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         edits_keys: filter.pipeline.map.is_some() || registries.are_different(),
         merges_keys: filter.pipeline.map.as_ref().is_some_and(Map::names_key),
         copies_records: !args.no_records,
+        appends: args.append,
         follows: args.follow,
         allows_loss: args.safety.allow_loss,
         names_partitioner: ctx.connection.property("partitioner").is_some(),
