@@ -64,6 +64,8 @@ fn routes() -> Vec<Route> {
             ..none
         },
         Route {
+            from_offset: Some("klog consume t --share s -o 1 -e"),
+            resumes: Some("klog consume t --share s -o start -e"),
             follows_source: Some("klog consume t --share s -o start --exec cat --discard-failed"),
             ..none
         },
@@ -294,7 +296,7 @@ fn a_restore_does_not_put_a_key_into_a_second_partition() {
         |scene, script| {
             fill_like_librdkafka(scene, "$B");
             scene
-                .ok("klog topic create t -p 6; seq 12 | sed 's/.*/key&:new/' | klog produce t -K:");
+                .ok("klog topic create t -p 6 -c cleanup.policy=compact; seq 12 | sed 's/.*/key&:new/' | klog produce t -K:");
             scene.run(script).assert_failure(1, &["judging by the stored records"]);
             assert_eq!(scene.ok("klog consume t -e -b $B"), "old\n".repeat(12));
         },

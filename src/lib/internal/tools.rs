@@ -24,7 +24,7 @@ pub mod log_end {
 
 pub mod offsets {
     pub use crate::tools::offsets::{
-        BEST_EFFORT_TIMEOUT, NO_LEADER_TIMEOUT, Watermarks, list_partitions, resolve,
+        BEST_EFFORT_TIMEOUT, NO_LEADER_TIMEOUT, Watermarks, list_partitions, named_start, resolve,
         resolve_within,
     };
 }

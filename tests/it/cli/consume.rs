@@ -796,3 +796,22 @@ fn last_commit_repairs_an_earlier_one_that_arrived_late() {
     assert_eq!(member.wait().0, Some(0));
     check(node, &["group", "export", "g"], "t,0,3\n");
 }
+
+#[test]
+fn earlier_state_that_was_trimmed_entirely_is_reported() {
+    let node = Node::start();
+    ok(&node, &["produce", "t", "-K:"], b"a:1\nb:1\nc:1\nd:1\n");
+    ok(&node, &["topic", "trim", "t", "-o", "3", "-y"], b"");
+    run_words(&node, "consume t --last-per-key -o :2", "").assert_failure(1, &["may be missing"]);
+}
+
+#[test]
+fn timeout_during_an_outage_is_a_failure() {
+    let mut node = Node::start();
+    ok(&node, &["produce", "t"], b"a\n");
+    let mut consumer = ConsumeProcess::start(&node, &["t", "--timeout", "8s"]);
+    consumer.expect("a\n");
+    node.kill();
+    let (code, _, stderr) = consumer.wait();
+    assert!(code == Some(1) && stderr.contains("timed out during an outage"), "{stderr}");
+}

@@ -177,3 +177,32 @@ fn redrive_to_another_topic_follows_its_keys() {
     });
     assert_eq!(placed(&node, "t"), before);
 }
+
+#[test]
+fn keys_from_before_a_topic_has_grown_are_found() {
+    let node = Node::start();
+    for (topic, later_count) in [("small", 400), ("large", 3000)] {
+        create(&node, topic, 3);
+        let produce = format!("produce {topic} -K:");
+        ok_words(&node, &produce, &keyed(20, "v"));
+        ok_words(&node, &format!("topic grow {topic} 6 -y"), "");
+        let later = lines(100..=later_count).replace('\n', ":v\n");
+        ok_words(&node, &format!("{produce} --partitioner murmur2 --allow-loss"), &later);
+        let before = placed(&node, topic);
+        ok_words(&node, &format!("{produce} -Z"), &keyed(20, ""));
+        assert_eq!(placed(&node, topic), before, "{topic}");
+    }
+}
+
+#[test]
+fn tombstone_for_a_key_in_two_partitions_is_refused() {
+    let node = Node::start();
+    create(&node, "t", 3);
+    for partition in [0, 2] {
+        ok_words(&node, &format!("produce t -K: -p {partition}"), "a:v\n");
+    }
+    run_words(&node, "produce t -K: -Z", "a:\n").assert_failure(1, &["partitions 0 and 2"]);
+    ok_words(&node, "produce t -K: -Z -p 0", "a:\n");
+    ok_words(&node, "produce t -K: -Z", "a:\n");
+    assert_eq!(ok_words(&node, r"consume t -e -p 2 -Z", ""), "v\nNULL\n");
+}

@@ -256,3 +256,32 @@ fn restored_registry_topic_never_gives_an_id_two_schemas() {
         assert_eq!(ok_words(&empty, "consume _schemas -e --grep v:debit -f .", "").len(), count);
     }
 }
+
+#[test]
+fn dump_is_not_restored_where_its_id_is_still_free() {
+    let (node, url) = node_with_registry();
+    register_field(&node, &url, "other-value", "credit");
+    let dump = r#"{"value_b64":"AAAAAAIC","value_schema_fingerprint":"fe81bcca24e106e5"}"#;
+    for flag in [format!(" --registry {url}"), String::new()] {
+        run_words(&node, &format!("produce t -J{flag}"), dump)
+            .assert_failure(1, &["no schema id 2"]);
+    }
+    // Without a registry, there is no evidence.
+    ok_words(&Node::start(), "produce t -J", dump);
+}
+
+#[test]
+fn keys_stay_plain_in_a_topic_that_has_plain_keys() {
+    let (node, url) = node_with_registry();
+    ok_words(&node, "produce t -K:", "a:1\n");
+    ok_words(&node, &format!("schema register t-key - --type avro --registry {url}"), "\"string\"");
+    ok_words(&node, &format!("produce t -K: -Z --registry {url}"), "a:\n");
+    assert_eq!(ok_words(&node, "consume t -e -f %k{hex},", ""), "61,61,");
+}
+
+#[test]
+fn restored_registry_topic_is_created_compacted() {
+    let node = Node::start();
+    ok_words(&node, "produce _schemas -K |", r#"{"keytype":"NOOP","magic":0}|"#);
+    assert_eq!(crate::support::cli::topic_config(&node, "_schemas", "cleanup.policy"), "compact");
+}

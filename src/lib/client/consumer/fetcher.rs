@@ -275,6 +275,10 @@ impl Fetcher {
                 }
             }
             TaskResult::Fetched { broker, fetches, response } => {
+                // Fetches can resume without another metadata refresh.
+                if response.is_ok() {
+                    self.shared.state().unreachable = None;
+                }
                 self.on_fetched(broker, fetches, response)
             }
         }

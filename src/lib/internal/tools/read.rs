@@ -37,7 +37,7 @@ pub mod snapshot {
 pub mod source {
     pub use crate::tools::read::source::{
         POLL_TIMEOUT, Plan, PlanParams, Ranges, Resumed, Source, SourceEvent, Subscription,
-        read_up_to,
+        gap_error, read_up_to,
     };
 }
 

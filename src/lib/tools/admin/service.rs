@@ -67,7 +67,13 @@ impl Service {
                 let _ = tokio::time::timeout(SAMPLE_TIMEOUT, Box::pin(measuring)).await;
             }
             let progress = (status.records_out.get() + status.bad_records.get(), reading.positions);
-            let has_work = status.lag_records.get() > 0;
+            // The rest of a share group's lag may be the work of other members.
+            let work = if reading.share_group.is_some() {
+                &status.held_records
+            } else {
+                &status.lag_records
+            };
+            let has_work = work.get() > 0;
             let stall = &self.stall;
             stall.lock().unwrap_or_else(PoisonError::into_inner).add(
                 progress,

@@ -213,7 +213,15 @@ pub async fn run(sink: &mut Sink<'_>, source: &mut Source<'_>, plan: &Plan) -> a
     }
 
     let lacking = partitions.iter().filter(|partition| partition.may_lack_keys());
-    let names: Vec<String> = lacking.map(|partition| partition.tp.to_string()).collect();
+    let mut names: Vec<String> = lacking.map(|partition| partition.tp.to_string()).collect();
+    // A range that ends before the log starts is empty, and was not read.
+    for (tp, log_end) in plan.watermarks.end_offsets() {
+        let (log_start, _) = plan.watermarks.of(&tp).unwrap_or_default();
+        let is_gone = log_start > Offset::ZERO && plan.end(&tp) <= Some(log_start);
+        if wants_all && is_gone && log_start < log_end {
+            names.push(tp.to_string());
+        }
+    }
     if !names.is_empty() {
         let message = format!(
             "keys may be missing or outdated: compaction or retention has removed records of {}, \

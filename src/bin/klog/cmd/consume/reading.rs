@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, ErrorCode, Fetched};
+use klog::internal::tools::Side;
 use klog::internal::tools::read::source::{Plan, Resumed, Source, SourceEvent};
 use klog::types::{Offset, TopicPartition};
 
@@ -12,6 +13,7 @@ use super::membership::Membership;
 use super::sink::{Interrupted, Sink};
 use crate::error::hints::shell_quote;
 use crate::error::{Code, Failure};
+use crate::output::STATUS;
 use crate::output::report::count_of;
 
 /// How long a member waits for an assignment before klog prints the reason.
@@ -318,6 +320,15 @@ impl<'r, 'a> Reading<'r, 'a> {
                 count_of(printed, "record")
             ),
             None => {
+                // An outage is not idle time.
+                let mut errors =
+                    self.source.open().iter().filter_map(|tp| consumer.fetch_error(tp));
+                let cause = consumer.unreachable().or_else(|| errors.next());
+                let cause = cause.map(|error| error.to_string()).or(STATUS.outage(Side::Source));
+                if let Some(cause) = cause {
+                    let message = format!("timed out during an outage (--timeout): {cause}");
+                    return Err(Failure::failed(Code::Timeout, message).into());
+                }
                 let has_more = |tp: &&TopicPartition| {
                     consumer
                         .position(tp)

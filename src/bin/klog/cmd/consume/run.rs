@@ -32,7 +32,7 @@ pub fn run(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(pipe) = watcher_process::watched_pipe() {
         return watcher_process::run(pipe, &mode, ctx);
     }
-    if matches!(mode, Mode::Group(_) | Mode::Share(_, None)) {
+    if mode.group().is_some() || matches!(mode, Mode::Share(..)) {
         processed::require_stdout()?;
     }
     let runner = mode.exec().map(|exec| Runner::start(exec, ctx.out)).transpose()?;
@@ -88,7 +88,8 @@ fn consume(
     for error in &plan.errors {
         ctx.out.error(&error::from_client(error, error.to_string()));
     }
-    if options.count == Some(0) || plan.is_empty() {
+    // `--last-per-key` must still report the ranges that are gone.
+    if options.count == Some(0) || plan.is_empty() && !matches!(mode, Mode::LastPerKey) {
         return if is_incomplete { Err(SilentExit(FAILED).into()) } else { Ok(()) };
     }
     let sink = Sink::open(&session, &options, mode, plan.total, is_incomplete)?;

@@ -128,10 +128,9 @@ pub struct ProduceArgs {
     /// The input is JSON or CSV. FILE is an .avsc, .proto or .json schema, which is registered
     /// under TOPIC-value. Without a registry, or with bare:FILE, records get no schema id.
     /// Append #MESSAGE for a Protobuf message other than the first. SCHEMA can also be int16,
-    /// int32, int64, float, double, uuid or a pack string such as '>q'.
-    ///
-    /// By default, a value without a schema id is encoded with the subject TOPIC-value, if the
-    /// registry has it. 'raw' sends values as they are.
+    /// int32, int64, float, double, uuid or a pack string such as '>q'. By default, a value without
+    /// a schema id is encoded with the subject TOPIC-value, if the registry has it. 'raw' sends
+    /// values as they are.
     #[arg(long, value_name = "SCHEMA")]
     pub value_schema: Option<String>,
     /// Encode keys, like --value-schema

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::schemas_topic::is_registry_topic;
 use crate::client::{
     Client, ClientError, ConfigResource, ErrorCode, NewTopic, RetryStatus, TopicInfo,
 };
@@ -34,6 +35,12 @@ pub(super) async fn create(
     topic: &TopicName,
     spec: Option<CreateSpec>,
 ) -> Result<(), ClientError> {
+    // With the cluster's defaults, the restored schemas would expire.
+    if is_registry_topic(topic) && (spec.is_some() || client.config().allow_auto_create) {
+        let replicas = spec.and_then(|spec| spec.replicas);
+        client.admin().create_state_topic(topic, replicas, &[]).await?;
+        return client.wait_for_topic(topic, 1).await.map(drop);
+    }
     let Some(CreateSpec { partitions, replicas }) = spec else {
         return match wait_for_auto_creation(client, topic).await {
             Some(Ok(_)) => Ok(()),

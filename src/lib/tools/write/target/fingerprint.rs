@@ -108,6 +108,16 @@ impl SchemaFingerprints {
                 topic.reporter.warn(&warning);
                 state.has_warned = true;
             }
+            // A registry would give the id to the next schema that someone registers.
+            if state.failure.is_none() && (state.registry.is_some() || !state.by_id.is_empty()) {
+                let message = format!(
+                    "the target's registry has no schema id {id}, so consumers could not decode \
+                     the records, or would later decode them wrongly"
+                );
+                let hint = "restore _schemas first, dump them decoded with 'consume -J -s auto' \
+                     and produce that with a schema, or write them anyway with --allow-loss";
+                return Err(ToolError::new(ToolErrorKind::SchemaConflict, message).hint(hint));
+            }
             return Ok(());
         };
         if here == dumped {

@@ -1,10 +1,11 @@
 //! Reads a few records of a topic, and recognises the partitioner that has placed their keys.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use super::topic::unless_refused;
 use crate::client::{ClientError, ConsumerRecord, Isolation, Partitioner};
 use crate::tools::read::blocking::read_records;
+use crate::tools::read::snapshot::offsets_count;
 use crate::tools::read::source::Ranges;
 use crate::tools::reporter::Silent;
 use crate::tools::{Endpoint, ToolError};
@@ -13,9 +14,12 @@ use crate::types::{PartitionIndex, RecordCount, TopicName, TopicPartition, WallM
 /// The defaults of the Java client, of librdkafka and of sarama.
 pub(super) const KEY_PARTITIONERS: [Partitioner; 3] =
     [Partitioner::Murmur2, Partitioner::ConsistentRandom, Partitioner::Fnv1a];
-/// The first read takes this many offsets from the ends of this many partitions.
+/// The first read takes this many offsets from both ends of this many partitions. The keys from
+/// before a topic has grown are at the start.
 const QUICK_OFFSETS: i64 = 32;
 const QUICK_PARTITIONS: usize = 4;
+/// A topic with at most this many offsets gets only the second read.
+const SMALL_TOPIC_OFFSETS: u64 = 2048;
 /// Even with two partitions, a wrong partitioner fits this many keys only once in 16 million times.
 const CERTAIN_KEYS: usize = 24;
 /// The second read takes this many offsets from the starts of all partitions together, and as many
@@ -27,12 +31,20 @@ const STRAY_KEY_RATIO: usize = 8;
 /// Some keys that have a value in a topic.
 #[derive(Default)]
 pub(super) struct KeySample {
-    /// The partition of each key's newest value, and its timestamp.
-    keys: HashMap<Vec<u8>, (Option<WallMs>, PartitionIndex)>,
+    keys: HashMap<Vec<u8>, StoredKey>,
     /// The partitioners that fit the keys best. Empty if none fits, or if there are no keys.
     pub partitioners: Vec<Partitioner>,
     /// Whether the topic may have other keys.
     pub is_partial: bool,
+    /// Whether every partitioner misses some of the values.
+    pub has_strays: bool,
+}
+
+struct StoredKey {
+    /// The timestamp and the partition of the newest value.
+    newest: (Option<WallMs>, PartitionIndex),
+    /// The partitions in which the key's last record is a value.
+    live: BTreeSet<PartitionIndex>,
 }
 
 impl KeySample {
@@ -46,26 +58,35 @@ impl KeySample {
         }
 
         let stored = stored_ranges(endpoint, name)?;
-        let mut quick = tails(&stored, QUICK_OFFSETS);
-        quick = quick.into_iter().take(QUICK_PARTITIONS).collect();
-        sample.is_partial = quick != stored;
-        sample.add(endpoint, quick, count)?;
-        let is_certain = sample.keys.len() >= CERTAIN_KEYS && !sample.partitioners.is_empty();
-        if is_certain || !sample.is_partial {
-            return Ok(sample);
+        if offsets_count(&stored) > SMALL_TOPIC_OFFSETS {
+            let first = stored.clone().into_iter().take(QUICK_PARTITIONS).collect();
+            sample.add_ends(endpoint, first, QUICK_OFFSETS, count)?;
+            sample.is_partial = true;
+            if sample.keys.len() >= CERTAIN_KEYS && !sample.has_strays {
+                return Ok(sample);
+            }
         }
+        let len = (THOROUGH_OFFSETS / stored.len().max(1) as i64).max(QUICK_OFFSETS);
+        sample.add_ends(endpoint, stored, len, count)?;
+        Ok(sample)
+    }
 
-        let len = (THOROUGH_OFFSETS / stored.len() as i64).max(QUICK_OFFSETS);
-        let tails = tails(&stored, len);
-        let mut heads = stored;
-        sample.is_partial = false;
+    /// Reads `len` offsets from the start and from the end of each range.
+    fn add_ends(
+        &mut self,
+        endpoint: Endpoint<'_>,
+        mut heads: Ranges,
+        len: i64,
+        count: usize,
+    ) -> Result<(), ClientError> {
+        let tails = tails(&heads, len);
+        self.is_partial = false;
         for (head, tail) in heads.values_mut().zip(tails.values()) {
             head.end = tail.start.min(head.start + RecordCount::new(len));
-            sample.is_partial |= head.end < tail.start;
+            self.is_partial |= head.end < tail.start;
         }
-        sample.add(endpoint, heads, count)?;
-        sample.add(endpoint, tails, count)?;
-        Ok(sample)
+        self.add(endpoint, heads, count)?;
+        self.add(endpoint, tails, count)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -73,7 +94,13 @@ impl KeySample {
     }
 
     pub fn partition_of(&self, key: &[u8]) -> Option<PartitionIndex> {
-        self.keys.get(key).map(|(_, partition)| *partition)
+        self.keys.get(key).map(|stored| stored.newest.1)
+    }
+
+    /// Returns two partitions that both have a value of the key, if there are some.
+    pub fn split(&self, key: &[u8]) -> Option<(PartitionIndex, PartitionIndex)> {
+        let mut live = self.keys.get(key)?.live.iter().copied();
+        live.next().zip(live.next())
     }
 
     fn add(
@@ -82,21 +109,30 @@ impl KeySample {
         ranges: Ranges,
         count: usize,
     ) -> Result<(), ClientError> {
-        // A tombstone is no evidence, because a wrong partitioner may have placed it.
-        visit_values(endpoint, ranges, &mut |tp, record| {
+        visit_records(endpoint, ranges, &mut |tp, record| {
             let Some(key) = record.key else { return };
-            let found = (record.timestamp, tp.partition);
-            let newest = self.keys.entry(key.to_vec()).or_insert(found);
-            *newest = found.max(*newest);
+            // A tombstone is no evidence of a partitioner, because a wrong one may have placed it.
+            if record.value.is_none() {
+                if let Some(stored) = self.keys.get_mut(key) {
+                    stored.live.remove(&tp.partition);
+                }
+                return;
+            }
+            let newest = (record.timestamp, tp.partition);
+            let new = StoredKey { newest, live: BTreeSet::new() };
+            let stored = self.keys.entry(key.to_vec()).or_insert(new);
+            stored.newest = newest.max(stored.newest);
+            stored.live.insert(tp.partition);
         })?;
 
         let strays = KEY_PARTITIONERS.map(|partitioner| {
             let is_stray = |key: &[u8], stored| {
                 partitioner.partition_of_key(key, count).is_some_and(|of_key| of_key != stored)
             };
-            self.keys.iter().filter(|(key, (_, stored))| is_stray(key, *stored)).count()
+            self.keys.iter().filter(|(key, stored)| is_stray(key, stored.newest.1)).count()
         });
         let allowed = strays.into_iter().fold(self.keys.len() / STRAY_KEY_RATIO, usize::min);
+        self.has_strays = !strays.contains(&0) || self.keys.values().any(|it| it.live.len() > 1);
         self.partitioners.clear();
         for (partitioner, strays) in KEY_PARTITIONERS.into_iter().zip(strays) {
             if strays <= allowed && !self.keys.is_empty() {
@@ -138,8 +174,8 @@ pub(super) fn tails(ranges: &Ranges, len: i64) -> Ranges {
     tails
 }
 
-/// Visits the records that are not tombstones. Stops without an error if it may not read them.
-pub(super) fn visit_values(
+/// Visits the committed records. Stops without an error if it may not read them.
+pub(super) fn visit_records(
     endpoint: Endpoint<'_>,
     ranges: Ranges,
     visit: &mut dyn FnMut(&TopicPartition, &ConsumerRecord<'_>),
@@ -149,9 +185,7 @@ pub(super) fn visit_values(
     }
     let isolation = Isolation::ReadCommitted;
     let read = read_records(endpoint, ranges, isolation, &Silent, &mut |fetched, record| {
-        if record.value.is_some() {
-            visit(fetched.tp(), record);
-        }
+        visit(fetched.tp(), record);
         Ok(())
     });
     match read.as_ref().err().and_then(ToolError::client_error) {

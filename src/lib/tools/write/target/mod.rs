@@ -242,7 +242,7 @@ impl<'a> Target<'a> {
             self.expiry.check(&mut self.topic, &self.rules, time)?;
         }
         if let Some(key) = record.key {
-            self.admit_key(key, &mut record.partition, origin)?;
+            self.admit_key((key, record.value.is_none()), &mut record.partition, origin)?;
         }
         if let Some(check) = &mut self.schemas_topic {
             check.check(&self.topic, record)?;
@@ -253,7 +253,7 @@ impl<'a> Target<'a> {
     #[inline]
     fn admit_key(
         &mut self,
-        key: &[u8],
+        (key, is_tombstone): (&[u8], bool),
         partition: &mut Option<PartitionIndex>,
         origin: Origin<'_>,
     ) -> Result<(), ToolError> {
@@ -268,7 +268,12 @@ impl<'a> Target<'a> {
         match *partition {
             None if self.placement.places_keys() => {
                 let count = self.partitions_count();
-                *partition = self.placement.place(&mut self.topic, &self.rules, key, count)?;
+                *partition = self.placement.place(
+                    &mut self.topic,
+                    &self.rules,
+                    (key, is_tombstone),
+                    count,
+                )?;
             }
             Some(kept) if self.placement.checks_partitions() => {
                 let count = self.partitions_count();

@@ -61,6 +61,7 @@ impl KeyPlacement {
     #[inline]
     pub fn places_keys(&self) -> bool {
         self.strategy != Strategy::Configured
+            || self.stored.as_ref().is_some_and(|stored| stored.has_strays)
     }
 
     #[inline]
@@ -74,11 +75,24 @@ impl KeyPlacement {
         &mut self,
         topic: &mut Topic<'_>,
         rules: &TargetRules<'_>,
-        key: &[u8],
+        (key, is_tombstone): (&[u8], bool),
         count: usize,
     ) -> Result<Option<PartitionIndex>, ToolError> {
         if self.strategy == Strategy::Undecided {
             self.strategy = self.choose_strategy(topic, rules, count)?;
+        }
+        if let Some(stored) = self.stored.as_ref().filter(|stored| stored.has_strays) {
+            if is_tombstone
+                && !rules.allows_loss
+                && let Some(both) = stored.split(key)
+            {
+                return Err(split_key(topic, both));
+            }
+            if !rules.names_partitioner
+                && let Some(partition) = stored.partition_of(key)
+            {
+                return Ok(Some(partition));
+            }
         }
         match self.strategy {
             Strategy::Undecided | Strategy::Configured => Ok(None),
@@ -109,13 +123,13 @@ impl KeyPlacement {
         let configured = configured_partitioner(topic);
         let stored = self.stored(topic)?;
         let name = &topic.name;
+        if stored.has_strays && stored.is_partial {
+            topic.reporter.warn(&format!(
+                "no known partitioner fits the keys of topic '{name}', so a record may miss the \
+                 partition that has its key; only its oldest and newest keys were read"
+            ));
+        }
         if stored.partitioners.is_empty() && !stored.is_empty() {
-            if stored.is_partial {
-                topic.reporter.warn(&format!(
-                    "no known partitioner fits the keys of topic '{name}', so a record may miss \
-                     the partition that has its key; only its oldest and newest keys were read"
-                ));
-            }
             return Ok(Strategy::Sampled);
         }
 
@@ -305,6 +319,20 @@ fn mismatch(topic: &Topic<'_>, number: u64, kept: PartitionIndex, right: Partiti
     format!(
         "record {number} keeps partition {kept} from the input, but its key maps to {name}-{right}"
     )
+}
+
+/// Returns the error for a tombstone that would delete only one of its key's values.
+fn split_key(topic: &Topic<'_>, (a, b): (PartitionIndex, PartitionIndex)) -> ToolError {
+    let message = format!(
+        "a key of compacted topic '{}' has values in partitions {a} and {b}, and a tombstone \
+         deletes only one",
+        topic.name
+    );
+    let hint = format!(
+        "write the tombstones to each partition, as with 'klog produce -p {a}', or delete only the \
+         newest value with --allow-loss"
+    );
+    ToolError::new(ToolErrorKind::WrongPartition, message).hint(hint)
 }
 
 /// Returns the error for a named partitioner other than the `actual` one of the stored keys.

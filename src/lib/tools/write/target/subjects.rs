@@ -4,7 +4,7 @@
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::key_sample::{stored_ranges, tails, visit_values};
+use super::key_sample::{stored_ranges, tails, visit_records};
 use super::schema_ids::{id_header, schema_id};
 use super::topic::Topic;
 use crate::client::{ClientError, Header, NewRecord};
@@ -137,9 +137,6 @@ fn resolve(
         // A registry that is down must not stop the producers of topics that do not use it.
         Err(error) => {
             let recent = recent_part(topic, part)?;
-            let has_id = |(bytes, header): &StoredPart| {
-                header.is_some() || schema_id(Some(bytes), None).is_some()
-            };
             if recent.as_ref().is_some_and(has_id) {
                 return Err(unusable(&error));
             }
@@ -150,6 +147,11 @@ fn resolve(
             return Ok(None);
         }
     };
+
+    // An encoded key would be another key, and would neither replace nor delete a stored one.
+    if part == RecordPart::Key && recent_part(topic, part)?.is_some_and(|key| !has_id(&key)) {
+        return Ok(None);
+    }
 
     let mut selector = format!("{subject}:{}", version.version);
     // Only the records show which message of a Protobuf schema the topic has.
@@ -165,6 +167,10 @@ fn resolve(
     Ok(Some(serializer))
 }
 
+fn has_id((bytes, header): &StoredPart) -> bool {
+    header.is_some() || schema_id(Some(bytes), None).is_some()
+}
+
 fn latest(registry: &RegistryClient, subject: &str) -> Result<SubjectVersion, RegistryError> {
     registry.clone().with_read_timeout(LOOKUP_TIMEOUT).version(subject, Version::Latest)
 }
@@ -174,7 +180,10 @@ fn recent_part(topic: &Topic<'_>, part: RecordPart) -> Result<Option<StoredPart>
     let mut ranges = tails(&stored_ranges(topic.endpoint, &topic.name)?, RECENT_OFFSETS);
     ranges = ranges.pop_first().into_iter().collect();
     let mut recent = None;
-    visit_values(topic.endpoint, ranges, &mut |_, record| {
+    visit_records(topic.endpoint, ranges, &mut |_, record| {
+        if record.value.is_none() {
+            return;
+        }
         let headers: Vec<Header<'_>> = record.headers.collect();
         let bytes = if part == RecordPart::Key { record.key } else { record.value };
         let header = id_header(&headers, part).map(<[u8]>::to_vec);

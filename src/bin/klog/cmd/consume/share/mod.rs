@@ -18,7 +18,7 @@ use super::options::{AUTO_COMMIT, Options};
 use super::printer::Printer;
 use super::selection;
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{FAILED, Failure, SilentExit, is_broken_pipe};
 use crate::process::signals;
 use crate::session::{self, CommandProperties, Session};
 use config::GroupConfig;
@@ -54,6 +54,12 @@ pub fn run(
     }
 
     let topics = selection::topics(&session, options, true)?;
+    let gaps = session.block_on(start::gaps(
+        &session.client,
+        &share.group,
+        &topics,
+        options.range.from,
+    ))?;
     session.block_on(start::initialize(
         &session.client,
         share,
@@ -65,17 +71,23 @@ pub fn run(
         return Ok(());
     }
 
+    for gap in &gaps {
+        out.error(&gap.into());
+    }
     let entries = session.block_on(config::fetch_entries(&session.client.admin(), &share.group))?;
     let group =
         Group { name: &share.group, config: GroupConfig::new(&entries, share.discards_failed) };
     let consumer = session.block_on(ShareConsumer::join(&session.client, &share.group, &topics))?;
     let shutdown = signals::install_with(out, interrupt_long_evaluations)?;
     let mut queue = Queue::new(&session.client, consumer, group, topics, options, shutdown, out);
-    session.block_on(async {
+    let result = session.block_on(async {
         let result = match runner {
             Some(runner) => exec::run(&mut queue, Printer::new(options, false), runner).await,
             None => print::run(&mut queue, Printer::new(options, out.headers)).await,
         };
         queue.close(result).await
-    })
+    });
+    // A broken pipe is not a failure, but it must not hide one.
+    let has_failed = result.as_ref().is_err_and(|error| !is_broken_pipe(error));
+    if gaps.is_empty() || has_failed { result } else { Err(SilentExit(FAILED).into()) }
 }

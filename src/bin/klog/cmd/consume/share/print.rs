@@ -19,6 +19,7 @@ use crate::cmd::consume::processed::{Processed, RunEnd, report_before_closing, w
 use crate::cmd::consume::read_offsets::keep_lowest;
 use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNMEASURABLE};
 use crate::error::{Code, Failure};
+use crate::output::STATUS;
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
 const WINDOW_MAX: usize = 500;
@@ -174,6 +175,7 @@ impl RecordWriter<'_> {
             deliveries.push(record.delivery);
         }
         queue.acknowledge(&deliveries, AcknowledgeType::Accept);
+        STATUS.bytes_out.set(len);
         Ok(())
     }
 }

@@ -123,6 +123,7 @@ impl<'a> Queue<'a> {
 
     pub fn acknowledge(&mut self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
         self.consumer.acknowledge(deliveries, outcome);
+        STATUS.held_records.set(STATUS.held_records.get().saturating_sub(deliveries.len() as u64));
         if outcome == AcknowledgeType::Accept && !deliveries.is_empty() {
             STATUS.records_out.add(deliveries.len() as u64);
             STATUS.on_commit();
@@ -157,6 +158,7 @@ impl<'a> Queue<'a> {
     ) -> Result<Option<ShareRecords>, ClientError> {
         match self.consumer.poll(records_max, wait).await? {
             Some(ShareEvent::Records(records)) => {
+                STATUS.held_records.add(records.deliveries().len() as u64);
                 STATUS.records_in.add(records.deliveries().len() as u64);
                 STATUS.bytes_in.add(records.fetched().bytes_len() as u64);
                 for &delivery in records.deliveries() {

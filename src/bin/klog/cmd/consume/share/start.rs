@@ -9,8 +9,10 @@ use klog::client::{
 };
 use klog::internal::client::try_concurrently;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange};
+use klog::internal::tools::ToolError;
 use klog::internal::tools::admin::groups::GroupState;
-use klog::internal::tools::offsets::{self, Watermarks};
+use klog::internal::tools::offsets::{self, BEST_EFFORT_TIMEOUT, Watermarks};
+use klog::internal::tools::read::source::gap_error;
 use klog::types::TopicName;
 
 use super::config::{ISOLATION_CONFIG, READ_COMMITTED, fetch_entries};
@@ -114,6 +116,29 @@ pub async fn initialize(
         ));
     }
     Ok(())
+}
+
+/// Returns an error for each partition whose start offset, the group's or else `from`, was deleted.
+/// Call it before a member fetches, because the brokers then move the start without a word.
+pub async fn gaps(
+    client: &Client,
+    group: &str,
+    topics: &[TopicName],
+    from: Option<OffsetExpr>,
+) -> anyhow::Result<Vec<ToolError>> {
+    let known = client.admin().share_group_offsets(group).await.map_err(explain_unsupported)?;
+    // The consumer reports a partition without a leader.
+    let logs = tokio::time::timeout(BEST_EFFORT_TIMEOUT * 2, watermarks(client, topics)).await;
+    let Ok(Ok(logs)) = logs else { return Ok(Vec::new()) };
+    let gap = |tp| {
+        let (log_start, _) = logs.of(tp)?;
+        let start = match known.get(tp) {
+            Some(known) => known.start?,
+            None => offsets::named_start(from?, log_start),
+        };
+        gap_error(tp, start..log_start)
+    };
+    Ok(logs.partitions().filter_map(gap).collect())
 }
 
 /// Sets the configs that a new group does not have yet. The brokers' defaults would deliver aborted
