@@ -27,6 +27,10 @@ pub struct Status {
     pub lag_records: Metric,
     /// The age of the oldest of them, or 0 if there is none.
     pub lag_ms: Metric,
+    /// The records that were read, and that the target has not acknowledged.
+    pub pending_records: Metric,
+    /// For how long the target has acknowledged none of them.
+    pub pending_ms: Metric,
     /// The records that a member of a share group has acquired, and not acknowledged.
     pub held_records: Metric,
     /// The time of the last commit in milliseconds since 1970, or 0 before the first.

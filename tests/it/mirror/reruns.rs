@@ -118,3 +118,60 @@ fn trimmed_start_offset_is_a_gap() {
     ok_words(&node, "topic copy t once -o 2 --txn id", "");
     ok_words(&node, "topic copy t allowed -o 2 --allow-loss", "");
 }
+
+#[test]
+fn filter_may_change_after_a_failure_at_the_first_record() {
+    let node = Node::start();
+    ok_words(&node, "produce t", "bad\n{\"x\":1}\n");
+    run_words(&node, "topic copy t c --txn id --where .value.x", "")
+        .assert_failure(1, &["offset 0"]);
+    ok_words(&node, "topic copy t c --txn id --where .value.x?", "");
+    assert_eq!(ok_words(&node, "consume c -e", ""), "{\"x\":1}\n");
+}
+
+#[test]
+fn mirror_reports_a_gap_at_the_end_once() {
+    let from = Node::start();
+    let to = Node::start();
+    let mirror = format!("mirror {} {} -t t", from.address(), to.address());
+    ok_words(&from, "produce t", "1\n");
+    ok_words(&from, &mirror, "");
+    ok_words(&from, "produce t", "2\n");
+    ok_words(&from, "topic trim t -o end -y", "");
+    run_words(&from, &mirror, "").assert_failure(1, &["offset 1 was deleted"]);
+    ok_words(&from, &mirror, "");
+}
+
+#[test]
+fn resumed_append_deletes_the_keys_of_earlier_runs() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    for records in ["a=1\nb=1\n", "a=\nb=2\n"] {
+        ok_words(&node, "produce t -K = -Z", records);
+        ok_words(&node, "topic copy t c --txn id --append --where .value==1", "");
+    }
+    assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), "a=1\nb=1\na=NULL\nb=NULL\n");
+}
+
+#[test]
+fn deletion_of_a_key_from_the_value_stops_a_filtered_copy() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    let copy = "--where .value.on --map .key=.value.id";
+    ok_words(&node, "produce t -K = -Z", "a={\"on\":true,\"id\":\"x\"}\nb={\"on\":false}\nb=\n");
+    ok_words(&node, &format!("topic copy t first {copy}"), "");
+    ok_words(&node, "produce t -K = -Z", "a=\n");
+    run_words(&node, &format!("topic copy t second {copy}"), "")
+        .assert_failure(1, &["lose its key"]);
+}
+
+#[test]
+fn progress_that_has_expired_unseen_stops_the_run() {
+    let node = start_team_node("topic create team.progress -p 1");
+    ok_words(&node, "acl add all --user ANONYMOUS --topic team.progress", "");
+    ok_words(&node, "acl add describe-configs --deny --user ANONYMOUS --topic team.progress", "");
+    let copy = "topic copy team.in team.out --txn id --append --progress-topic team.progress";
+    ok_words(&node, copy, "");
+    ok_words(&node, "topic trim team.progress -o end -y", "");
+    run_words(&node, copy, "").assert_failure(1, &["has expired"]);
+}

@@ -22,7 +22,8 @@ use crate::records::record::RecordView;
 use crate::records::text::count_of;
 use crate::records::time::now_ms;
 use crate::tools::copy::CLIENT_PROPERTIES;
-use crate::tools::copy::redrive::{Redrive, RedriveParams};
+use crate::tools::copy::redrive::{Redrive, RedriveParams, RedriveRules};
+use crate::tools::write::target::Subjects;
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName};
 
@@ -146,7 +147,10 @@ fn with_plan(
         again: request.has("again"),
         overwrite: request.has("overwrite"),
         progress_topic: None,
-        rules: Default::default(),
+        rules: RedriveRules {
+            subjects: request.console.config.registry.clone().map(Subjects::new),
+            ..RedriveRules::default()
+        },
     };
 
     let mut config = request.console.operation_config();

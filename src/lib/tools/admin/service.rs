@@ -143,9 +143,11 @@ impl Service {
             page.add(&format!("klog_job_{name}_total"), "counter", help, samples);
         }
         let seconds = |ms: u64| ms as f64 / 1000.0;
+        let lag_records = status.lag_records.get() + status.pending_records.get();
+        let lag_ms = status.lag_ms.get().max(status.pending_ms.get());
         for (name, help, value) in [
-            ("lag_records", "Records that wait in the source.", status.lag_records.get() as f64),
-            ("lag_seconds", "Age of the oldest waiting record.", seconds(status.lag_ms.get())),
+            ("lag_records", "Records that are not finished yet.", lag_records as f64),
+            ("lag_seconds", "Age of the oldest waiting record.", seconds(lag_ms)),
             (
                 "last_commit_timestamp_seconds",
                 "Time of the last commit, or 0 before the first.",

@@ -508,6 +508,10 @@ impl<'a> CopyPlan<'a> {
     fn check_filter(&self, checkpoints: &StoredOffsets) -> Result<(), ResumeError> {
         let CopyParams { from, filter_hash, released_filter_hash, .. } = self.params;
         let accepted = [filter_hash, released_filter_hash];
+        // A run that failed at its first record has left nothing out.
+        if checkpoints.values().all(|committed| committed.offset == Offset::ZERO) {
+            return Ok(());
+        }
         if decode_all(checkpoints, from)
             .any(|checkpoint| !accepted.contains(&checkpoint.filter_hash))
         {

@@ -114,7 +114,7 @@ pub struct ConsumeArgs {
     /// Prints the last record of each key in each partition, unless it is a tombstone. Records
     /// without a key are skipped. Filters apply after this selection. With an end in -o,
     /// only the records before that end count.
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     pub last_per_key: bool,
     /// Print what GROUP has not read yet, then exit
     ///

@@ -223,6 +223,10 @@ fn new_job<'a>(
 ) -> Result<Job<'a>, ToolError> {
     let follows = options.follows();
     let progress_topic = options.progress_topic.as_ref();
+    if progress_topic.is_some() && progress_topic == options.topic.as_ref() {
+        let message = "--progress-topic needs a topic of its own".to_owned();
+        return Err(ToolError { kind: ToolErrorKind::InvalidInput, message, hint: None });
+    }
     let guarantee = match &options.txn {
         None => Guarantee::Independent,
         Some(txn) if follows => Guarantee::Resumable(ProgressStore::new(&txn.id, progress_topic)),

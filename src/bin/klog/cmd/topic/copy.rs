@@ -35,8 +35,6 @@ use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals;
 use crate::session::{self, registry};
-use klog::internal::registry::RegistryClient;
-use klog::internal::schema::Scalars;
 use klog::internal::tools::write::job::Totals;
 use klog::internal::tools::write::target::Subjects;
 
@@ -223,12 +221,8 @@ fn find_subjects(
     }
     let url =
         if args.to_cluster.is_some() { &args.to_registry } else { &args.filter.pipeline.registry };
-    let subjects = registry::find(target_ctx, url.as_deref())?.map(subjects_of);
+    let subjects = registry::find(target_ctx, url.as_deref())?.map(Subjects::new);
     Ok(subjects.map(|subjects| Subjects { encodes_keys, encodes_values, ..subjects }))
-}
-
-pub fn subjects_of(registry: RegistryClient) -> Subjects {
-    Subjects { registry, encodes_keys: true, encodes_values: true, scalars: Scalars::Typed }
 }
 
 fn check_range(args: &CopyArgs, filter: &Filter) -> Result<(), Failure> {

@@ -13,7 +13,7 @@ use klog::types::TopicName;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::copy::{SourceWaitArgs, subjects_of};
+use super::copy::SourceWaitArgs;
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
 use crate::cmd::pipeline::narrow;
@@ -24,6 +24,7 @@ use crate::output::report::{Row, count_of, or_dash};
 use crate::output::{Output, Unit};
 use crate::process::signals;
 use crate::session::{Session, registry};
+use klog::internal::tools::write::target::Subjects;
 
 #[derive(clap::Args)]
 struct RedriveArgs {
@@ -203,7 +204,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         rules: RedriveRules {
             allows_loss: args.allow_loss,
             names_partitioner: ctx.connection.property("partitioner").is_some(),
-            subjects: registry.map(subjects_of),
+            subjects: registry.map(Subjects::new),
         },
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;

@@ -122,6 +122,12 @@ impl<'a> Mirror<'a> {
             offset_map.topic = offsets.as_of.topic_id(&tp.topic);
             offset_map.target = self.to.client.cluster().topic_id(&self.prefix.topic(&tp.topic));
             offsets.saved.insert(tp.clone(), (at, offset_map));
+        } else if let Some((saved_at, offset_map)) = offsets.saved.get_mut(tp)
+            && *saved_at < at
+        {
+            // No record follows the gap, which this run has reported.
+            *saved_at = at;
+            offset_map.epoch = None;
         }
     }
 

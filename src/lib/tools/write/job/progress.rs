@@ -132,6 +132,17 @@ impl ProgressStore {
             self.read(to, None, reporter)?;
         }
         let configs = to.wait(admin.topic_configs(topic.as_str()));
+        // Compaction would have kept the start record of an earlier run.
+        if configs.is_err()
+            && let Some((start, end)) = to.watermarks(std::slice::from_ref(&self.tp))?.of(&self.tp)
+            && start == end
+            && end > Offset::ZERO
+            && !topic.as_str().starts_with(LEDGER_PREFIX)
+        {
+            let message = format!("the progress in '{topic}' has expired or was trimmed");
+            let hint = "to start over, delete that topic; a new one needs cleanup.policy=compact";
+            return Err(ToolError::new(ToolErrorKind::StateTopic, message).hint(hint));
+        }
         if !configs.is_ok_and(|configs| policy_of(&configs).contains("delete")) {
             return Ok(());
         }

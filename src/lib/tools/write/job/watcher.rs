@@ -37,6 +37,8 @@ pub(super) struct Activity {
     /// The number of records and waits that have started, and of those that have ended.
     started: AtomicU64,
     ended: AtomicU64,
+    /// The number of waits that have not ended.
+    waits: AtomicU64,
     stored: AtomicU64,
     bytes: AtomicU64,
     dead_letters: AtomicU64,
@@ -59,6 +61,7 @@ impl Activity {
             generation: AtomicU64::new(0),
             started: AtomicU64::new(0),
             ended: AtomicU64::new(0),
+            waits: AtomicU64::new(0),
             stored: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
             dead_letters: AtomicU64::new(0),
@@ -100,6 +103,7 @@ impl Activity {
     }
 
     pub fn waiting(&self) -> Waiting<'_> {
+        self.waits.fetch_add(1, Relaxed);
         self.on_sent(1, 0);
         Waiting(self)
     }
@@ -137,6 +141,7 @@ pub(super) fn publish(totals: Totals, reporter: &dyn Reporter) {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.0.ended.fetch_add(1, Relaxed);
+        self.0.waits.fetch_sub(1, Relaxed);
     }
 }
 
@@ -189,6 +194,15 @@ async fn watch(
         let is_idle = !is_failing && ended >= activity.started.load(Relaxed);
         if is_idle || (has_ended_some && !is_failing) {
             progress_at = Instant::now();
+        }
+        if let Some(status) = reporter.status()
+            && side == Side::Target
+        {
+            let settled = ended + activity.waits.load(Relaxed);
+            let pending = activity.started.load(Relaxed).saturating_sub(settled);
+            let waited = if pending > 0 { progress_at.elapsed() } else { Duration::ZERO };
+            status.pending_records.set(pending);
+            status.pending_ms.set(waited.as_millis() as u64);
         }
         let retries =
             Arc::clone(&activity.retry_status.lock().unwrap_or_else(PoisonError::into_inner));

@@ -32,6 +32,13 @@ pub struct Subjects {
     pub scalars: Scalars,
 }
 
+impl Subjects {
+    /// Encodes both keys and values, from JSON.
+    pub fn new(registry: RegistryClient) -> Subjects {
+        Subjects { registry, encodes_keys: true, encodes_values: true, scalars: Scalars::Typed }
+    }
+}
+
 /// Holds the encoded key and value of one record at a time.
 #[derive(Debug, Default)]
 pub struct EncodeBuffers([Vec<u8>; 2]);

@@ -4,7 +4,7 @@
 //! forever. So it gets a tombstone, but only if the key was copied: the others would reveal keys that
 //! the user did not select, and with `--append` delete records that the copy did not write.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher as _;
 
 use anyhow::Context as _;
@@ -31,6 +31,9 @@ pub struct Deletions {
     is_compacted: bool,
     /// By the hash of each copied key, as it is in the target.
     keys: HashMap<u64, CopiedKey>,
+    /// With `edits_keys`, the hashes of the source keys that this run has copied.
+    sources: HashSet<u64>,
+    resumes: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -69,8 +72,10 @@ impl Deletions {
             edits_keys: pipeline.map.as_ref().is_some_and(Map::names_key),
             is_compacted,
             keys: HashMap::new(),
+            sources: HashSet::new(),
+            resumes: plan.resumes,
         };
-        if plan.resumes && !args.append {
+        if plan.resumes {
             let read = deletions.read_keys(clusters.target(), args);
             read.context(format!("cannot read the keys that '{}' already has", args.to))?;
         }
@@ -79,6 +84,9 @@ impl Deletions {
 
     /// Notes that the target gets `result` for `record`.
     pub fn add(&mut self, record: &RecordView<'_>, result: &InputRecord<'_>) {
+        if self.edits_keys {
+            self.sources.insert(self.keys.hasher().hash_one(record.key));
+        }
         if let Some(key) = result.key.as_deref() {
             let deleted_at = result.value.is_none().then_some(record.offset);
             let copied = CopiedKey { source: Some(self.source_hash(record)), deleted_at };
@@ -110,6 +118,21 @@ impl Deletions {
         }
         results.dedup_by(|one, other| one.key == other.key);
         Ok(results)
+    }
+
+    /// Returns whether a dropped record should delete a copied key that the map takes from the
+    /// value, and `candidates` therefore lack.
+    pub fn misses_key(&self, record: &RecordView<'_>, candidates: &[InputRecord<'_>]) -> bool {
+        let has_failed = candidates.is_empty() && !self.worker.problems().is_empty();
+        let is_tombstone = record.value.is_none();
+        let may_be_copied = self.sources.contains(&self.keys.hasher().hash_one(record.key))
+            || self.resumes && is_tombstone;
+        self.edits_keys
+            && !self.keys.is_empty()
+            && record.key.is_some()
+            && may_be_copied
+            && (is_tombstone || self.is_compacted)
+            && (has_failed || candidates.iter().any(|candidate| candidate.key.is_none()))
     }
 
     /// Returns whether the target has a value that this candidate for `record` must delete.

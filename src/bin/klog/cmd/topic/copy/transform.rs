@@ -118,6 +118,17 @@ impl<'a> RecordTransform<'a> {
         let Some(deletions) = &mut self.deletions else { return Ok(Vec::new()) };
         let results = deletions.candidates(record);
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
+        if deletions.misses_key(record, &results) {
+            let RecordView { topic, partition, offset, .. } = record;
+            let message = format!(
+                "cannot copy {topic}-{partition}, offset {offset}: it removes a copied key, but its \
+                 tombstone would lose its key in --map"
+            );
+            let hint = "derive the new key from .key, or copy no deletions by adding --where \
+                 '.value != null'";
+            let kind = ToolErrorKind::LossyTarget;
+            return Err(ToolError { kind, message, hint: Some(hint.to_owned()) });
+        }
         for result in &mut results {
             let translated = self.translate(result);
             translated.map_err(|error| self.translation_error(error, record))?;
