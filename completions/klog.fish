@@ -110,6 +110,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l acks -d 'Required 
 all\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -s l -l lines -d 'Read from these files (- for stdin)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l follow -d 'Ship the lines of growing files exactly once' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l progress-topic -d 'With --follow, store the positions in TOPIC' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l multiline -d 'Start a record only at a line that matches REGEX' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l whole -d 'Send each file as one record' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l input -d 'Read values from json, csv or tsv' -r -f -a "json\t''
@@ -142,6 +143,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l txn-every -d 'With
 complete -c klog -n "__fish_klog_using_subcommand produce" -l create -d 'Create missing topics' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l failed -d 'Save failed records to FILE as JSON lines' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l report -d 'Print a delivery report for each record' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l http -d 'Serve /metrics and /health while running' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -157,6 +159,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l loop -d 'Repeat th
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-expired -d 'Write records that are past the retention'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-expired -d 'Set retention.ms=-1 if a record is past it'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-partitions -d 'Keep the input\'s partitions in a compacted topic'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-loss -d 'Write even if records would be lost or misread'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-ambiguous -d 'Accept CSV or TSV that may be misread'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l json -d 'Print results and errors as JSON'
@@ -211,6 +214,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -s D -l delimiter -d 
 complete -c klog -n "__fish_klog_using_subcommand consume" -l isolation -d 'Isolation level [default: committed]' -r -f -a "committed\t''
 uncommitted\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l timeout -d 'Exit after this idle time, e.g. 10s' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l http -d 'Serve /metrics and /health while running' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -515,6 +519,8 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l value-schema -d 'Encode values with this schema' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l key-schema -d 'Encode keys with this schema' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l txn -d 'Copy exactly once with this transactional ID' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l progress-topic -d 'Store the progress of --txn in this topic' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l dead-letter -d 'Write bad records to this topic and continue' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s p -l partitions -d 'Number of partitions [default: same as the source]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s r -l replicas -d 'Replication factor [default: same as the source]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s c -l config -d 'Override a config on the target (repeatable)' -r
@@ -536,6 +542,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l jq -d 'Same as --where' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l timeout -d 'Wait for open transactions [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l http -d 'Serve /metrics and /health while running' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -595,6 +602,7 @@ raw\t''"
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l registry -d 'Schema registry' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l jq -d 'Same as --where' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l progress-topic -d 'Store which records were sent in this topic' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -605,6 +613,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l again -d 'Also send the records that earlier runs sent'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l overwrite -d 'Also replace newer state in a compacted target'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l allow-loss -d 'Send even if the target would misplace records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l json -d 'Print results and errors as JSON'
@@ -1867,10 +1876,13 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s t -l topic -d 'Mirror only this topic (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l exclude -d 'Leave out matching topics (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l prefix -d 'Put this before each topic\'s name in the target' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l groups -d 'Also copy the committed offsets of matching groups' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l name -d 'Source consumer group that stores the progress' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l replicas -d 'Replication factor of new topics' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l timeout -d 'Wait for open transactions [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand mirror" -l http -d 'Serve /metrics and /health while running' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -2174,7 +2186,7 @@ function __klog_has_names
     set -q __klog_names[1]
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
-complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
+complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l progress-topic -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
 for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end

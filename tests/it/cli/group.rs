@@ -330,6 +330,7 @@ fn mirror_skips_a_group_with_active_members_in_the_target() {
     mirror.args(["mirror", from.address(), to.address(), "--groups", "g", "--follow", "--json"]);
     let mut mirror = Running(mirror.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
     let mut message = BufReader::new(mirror.0.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(message.next().unwrap().starts_with("klog: started mirroring "));
     assert_eq!(
         message.next().unwrap(),
         "klog: skipping group 'g': it has active members in the target"

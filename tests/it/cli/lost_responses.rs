@@ -192,7 +192,8 @@ fn unacknowledged_record_is_not_reported_as_not_stored() {
 fn records_deleted_before_they_are_read_are_reported() {
     let other = Node::start();
     for (words, expected) in [
-        ("consume t -e", 1),
+        ("consume t -e", 0),
+        ("consume t -e -o 0", 1),
         ("topic count t", 1),
         ("topic copy t c", 1),
         ("topic copy t c --allow-loss", 0),

@@ -109,6 +109,9 @@ impl Source<'_> {
                 }
                 None => self.plan.position(&tp),
             };
+            if committed.contains_key(&tp) {
+                self.plan.loose_starts.remove(&tp);
+            }
             self.open.insert(tp.clone());
             // The partition may already be revoked again. It stays open until the next event
             // reports that.

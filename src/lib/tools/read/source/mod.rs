@@ -323,10 +323,15 @@ impl<'a> Source<'a> {
             return;
         }
 
+        let is_loose_start = self.plan.loose_starts.remove(tp);
         if let Some(Range { start, end: next }) = fetched.skipped()
             && let Some(error) = gap_error(tp, start..end.map_or(next, |end| end.min(next)))
         {
-            self.pending.push_back(SourceEvent::Gap { tp: tp.clone(), error });
+            if is_loose_start {
+                self.reporter.warn(&error.message);
+            } else {
+                self.pending.push_back(SourceEvent::Gap { tp: tp.clone(), error });
+            }
         }
         // Readers of ranges start again or fail, so they repeat nothing.
         if let Some(Range { start, end: was }) = fetched.rewound()

@@ -6,7 +6,7 @@
 //! The ends include the records that an open transaction holds back. A read to the end of the log
 //! waits for them when it gets there. Any other range waits first, because it must search the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +46,9 @@ pub struct Plan {
     pub(super) from: BTreeMap<TopicPartition, Position>,
     /// The start of partitions that are created after the plan.
     pub(super) default_start: Option<Position>,
+    /// The partitions whose start is only where the log began, or a time or a distance led. They
+    /// lack nothing if the log start moves before their first fetch.
+    pub(super) loose_starts: BTreeSet<TopicPartition>,
     /// The exclusive end offsets.
     pub(super) to: BTreeMap<TopicPartition, Offset>,
     /// Whether a partition that `to` lacks has no end. Otherwise it is not read.
@@ -130,6 +133,9 @@ impl Plan {
             let position =
                 if plan.unresolved.contains_key(tp) { None } else { start_position(from, log) };
             plan.from.insert(tp.clone(), position.unwrap_or(Position::Earliest));
+            if !matches!(from, OffsetExpr::At(_)) && !params.starts.contains_key(tp) {
+                plan.loose_starts.insert(tp.clone());
+            }
         }
         for (tp, error) in std::mem::take(&mut plan.watermarks.failed) {
             plan.from.remove(&tp);
