@@ -296,7 +296,7 @@ impl Client {
     }
 
     /// Creates a client without connecting.
-    fn new(config: ClientConfig) -> Client {
+    pub(crate) fn new(config: ClientConfig) -> Client {
         let shared = Shared {
             connector: Connector::new(&config),
             config: config.clamped(),

@@ -251,7 +251,7 @@ impl<'a> CopyPlan<'a> {
     ) -> Result<Copier<'a>, ToolError> {
         let CopyParams { txn, progress_topic, follows, allows_loss, .. } = self.params;
         let progress = txn.map(|id| ProgressStore::new(id, progress_topic));
-        let guarantee = progress.map_or(Guarantee::Gapless, Guarantee::Resumable);
+        let guarantee = progress.map(Box::new).map_or(Guarantee::Gapless, Guarantee::Resumable);
         let CopyPlan { from, to, reporter, .. } = *self;
         let params = CopierParams { from, to, follows, allows_loss, reporter };
         let mut copier = Copier::new(params, guarantee, cancellation)?;

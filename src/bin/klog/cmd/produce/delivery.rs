@@ -229,7 +229,9 @@ fn new_job<'a>(
     }
     let guarantee = match &options.txn {
         None => Guarantee::Independent,
-        Some(txn) if follows => Guarantee::Resumable(ProgressStore::new(&txn.id, progress_topic)),
+        Some(txn) if follows => {
+            Guarantee::Resumable(Box::new(ProgressStore::new(&txn.id, progress_topic)))
+        }
         Some(txn) => Guarantee::Transactional(txn.id.clone()),
     };
     let on_delivery = Arc::new(move |report: &DeliveryReport| tracker.on_delivery(report));

@@ -55,7 +55,7 @@ impl Redrive {
 
         let store = self.params.ledger_store();
         let ledger = Ledger::of(&self.source, store.topic(), &Entries::new())?;
-        let guarantee = Guarantee::Resumable(store);
+        let guarantee = Guarantee::Resumable(Box::new(store));
         // A failed record fails the commit with its error.
         let params = JobParams { guarantee, follows: false, on_delivery: Arc::new(|_| {}) };
         let mut run = Run {

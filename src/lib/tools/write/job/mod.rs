@@ -43,7 +43,7 @@ pub enum Guarantee {
     /// Records are committed in transactions with this id.
     Transactional(String),
     /// Each transaction also stores positions, from which a later run resumes exactly.
-    Resumable(ProgressStore),
+    Resumable(Box<ProgressStore>),
 }
 
 /// The parameters of a [`Job`].
